@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/redistest"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 // original is a connection to a real redis-server that speaks RESP3.

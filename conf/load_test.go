@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
-	"github.com/redoubt-db/redoubt/internal/redistest"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 // deviations lists what differs from the defaults, one line each, without dir.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/redistest"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 // redis is a real redis-server, the judge of texts and defaults.

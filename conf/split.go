@@ -3,7 +3,7 @@ package conf
 import (
 	"errors"
 
-	"github.com/redoubt-db/redoubt/internal/words"
+	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 // ErrUnbalancedQuotes is a quote that is never closed, or one that is closed in the middle of a word.

@@ -1,7 +1,7 @@
 package keyspace
 
 import (
-	"github.com/redoubt-db/redoubt/internal/geo"
+	"github.com/redoubt-db/redoubt/keyspace/geo"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 

@@ -1,7 +1,7 @@
 package keyspace
 
 import (
-	"github.com/redoubt-db/redoubt/internal/origins"
+	"github.com/redoubt-db/redoubt/keyspace/internal/origins"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 

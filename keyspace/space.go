@@ -5,7 +5,7 @@ package keyspace
 import (
 	"errors"
 
-	"github.com/redoubt-db/redoubt/internal/origins"
+	"github.com/redoubt-db/redoubt/keyspace/internal/origins"
 	"github.com/redoubt-db/redoubt/lease"
 	"github.com/redoubt-db/redoubt/mvcc"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // sortItem is a handle with the eight bytes of its key that distinguish most keys of the keyspace. With them, sorting rarely has to look at a

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // A cell is the newest version of one key, in a slab: the header below, followed by the key's bytes. Its handle (a slab reference of 32 bits)

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // Element is one element of a collection. What its fields mean depends on the type of the key:

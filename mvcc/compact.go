@@ -1,6 +1,6 @@
 package mvcc
 
-import "github.com/redoubt-db/redoubt/internal/slab"
+import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
 // Compaction to n means what it means in etcd: views below n are refused, and what only they could see is removed. First go versions
 // superseded at or below n, then tombstones below n, with their key if it was not made again, then the keys of keyspaces dropped below n.

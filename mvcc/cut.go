@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // A cut removes all elements at one end of a list or stream in one change. It costs no more for a million elements than for a few: the tree

@@ -3,7 +3,7 @@ package mvcc
 import (
 	"slices"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
 // How a start finds collections again. Rows of elements may come before every surviving row of their key, if a RENAME wrote a newer one. They

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // Tree holds elements in an order: see package ranked for its methods. It is a small value without resources, and valid as long as the view

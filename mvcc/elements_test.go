@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
 // The model of a collection is a text with one line for each element, sorted by place.

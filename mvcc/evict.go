@@ -3,7 +3,7 @@ package mvcc
 import (
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // DataMemory is the memory that maxmemory bounds under a policy that evicts: everything that grows with the keys. It includes neither the

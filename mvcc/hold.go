@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
 // A walk over a million elements takes longer than the applier may wait. So a reader with a long walk holds the collection: it gets a copy in

@@ -3,7 +3,7 @@ package mvcc
 import (
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // validCell returns the cell of a handle, or nil if the handle outlived its key.

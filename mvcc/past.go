@@ -3,7 +3,7 @@ package mvcc
 import (
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // A past is one superseded version of a key. Views R with from.Main <= R < to.Main see it. A key's pasts form a list, newest first, without

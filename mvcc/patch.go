@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // If a large value is changed in part, it is not written again. Its next version names the row that the value has already, and the change gets

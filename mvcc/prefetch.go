@@ -1,6 +1,6 @@
 package mvcc
 
-import "github.com/redoubt-db/redoubt/internal/slab"
+import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
 // PrefetchMax is how many keys one call of Prefetch can take.
 const PrefetchMax = 32

@@ -3,7 +3,7 @@ package mvcc
 import (
 	"encoding/binary"
 
-	"github.com/redoubt-db/redoubt/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
 // Records of collections and their elements: see record.go for what they hold.

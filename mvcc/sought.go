@@ -1,6 +1,6 @@
 package mvcc
 
-import "github.com/redoubt-db/redoubt/internal/ranked"
+import "github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 
 // sought is the element that a transaction looked up last. A command often looks an element up and then writes it. So the way to the element
 // is found once and kept.

@@ -3,7 +3,7 @@ package mvcc
 import (
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/slab"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // table finds the cells of one keyspace by the hash of their key. It keeps them in the order of that hash, which is the order of SCAN. A

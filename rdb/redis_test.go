@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/redistest"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 // redis is a real server and a connection to it.

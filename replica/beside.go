@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/redoubt-db/redoubt/internal/raftlog"
+import "github.com/redoubt-db/redoubt/replica/internal/raftlog"
 
 // SyncBeside makes s sync entries of at least least requests while the machine applies them, as long as this node has never spoken to another.
 // raftlog.Log.SyncBeside says what the caller must ensure. Without s it ends.

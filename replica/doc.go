@@ -39,6 +39,6 @@
 // # On disk
 //
 // Options.Dir holds the file identity (see identity.go), our lock, and dragonboat's files. These never change: the ids of the node and the cluster,
-// the number of the log's shards as dragonboat counts them, the kind of the log (internal/raftlog), and the use of a node registry, by which members
+// the number of the log's shards as dragonboat counts them, the kind of the log (replica/internal/raftlog), and the use of a node registry, by which members
 // are named by id and not by address (registry.go).
 package replica

@@ -16,7 +16,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/lni/vfs"
 
-	"github.com/redoubt-db/redoubt/internal/raftlog"
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
 // Names in the raft directory. dragonboat chose those of its files.

@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/redoubt-db/redoubt/internal/raftlog"
+import "github.com/redoubt-db/redoubt/replica/internal/raftlog"
 
 // Role is a member's part in the group.
 type Role int

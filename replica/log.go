@@ -9,7 +9,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/lni/vfs"
 
-	"github.com/redoubt-db/redoubt/internal/raftlog"
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
 // logName is the directory of the log, below the one that dragonboat names after the host and the cluster.

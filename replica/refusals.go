@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/redoubt-db/redoubt/internal/raftwire"
+import "github.com/redoubt-db/redoubt/replica/internal/raftwire"
 
 // Refusal is a host whose certificate Raft's port refused, or that refused this node's.
 type Refusal = raftwire.Refusal

@@ -18,8 +18,8 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 	"github.com/lni/vfs"
 
-	"github.com/redoubt-db/redoubt/internal/raftlog"
-	"github.com/redoubt-db/redoubt/internal/raftwire"
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 )
 
 // Values that are fixed in every data directory at its first start.
@@ -115,7 +115,7 @@ type Options struct {
 
 	Unapplied uint64 // bytes waiting to be applied from which a member refuses entries; see backlog
 
-	// dragonboats has the member speak by dragonboat's own transport, as one of a group may: see internal/raftwire.
+	// dragonboats has the member speak by dragonboat's own transport, as one of a group may: see replica/internal/raftwire.
 	dragonboats bool
 }
 

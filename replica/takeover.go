@@ -7,7 +7,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
-	"github.com/redoubt-db/redoubt/internal/raftwire"
+	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 )
 
 // A leader hands over by sending TimeoutNow to the next one, once, as soon as that node has the whole log. dragonboat ignores the message unless the

@@ -9,7 +9,7 @@ import (
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftpb"
 
-	"github.com/redoubt-db/redoubt/internal/raftwire"
+	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 )
 
 // TestHandOverToOneThatApplies passes the leadership to a member that has not applied all entries that it knows to be committed. Elections by

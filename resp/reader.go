@@ -6,7 +6,7 @@ import (
 	"errors"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/words"
+	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 // The parser here is our own, not redcon.ReadNextCommand, which differs from Redis where clients can

@@ -3,7 +3,7 @@ package script
 import (
 	"strings"
 
-	"github.com/redoubt-db/redoubt/internal/words"
+	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 

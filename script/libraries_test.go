@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/redistest"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 func randomJSON(r *rand.Rand, depth int) string {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/redistest"
 	"github.com/redoubt-db/redoubt/script/lua"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 var (

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/alarm"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/diskspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -24,12 +24,12 @@ const (
 func (srv *Server) faults() (list []alarm.Alarm) {
 	switch {
 	case srv.guard.noSpace.Load():
-		list = append(list, alarm.Alarm{Name: cluster.FullDisk, Reason: "free disk space is below free-space-reserve: this member refuses growing writes, and ends when nothing is left; delete and compact, or make room"})
+		list = append(list, alarm.Alarm{Name: members.FullDisk, Reason: "free disk space is below free-space-reserve: this member refuses growing writes, and ends when nothing is left; delete and compact, or make room"})
 	case srv.disk.Low():
-		list = append(list, alarm.Alarm{Name: cluster.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon be refused; make room", diskspace.LowFactor)})
+		list = append(list, alarm.Alarm{Name: members.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon be refused; make room", diskspace.LowFactor)})
 	}
 	if srv.guard.noMemory.Load() {
-		list = append(list, alarm.Alarm{Name: cluster.NoMemory, Reason: "the data need more memory than maxmemory: this member refuses growing writes; delete, or raise maxmemory"})
+		list = append(list, alarm.Alarm{Name: members.NoMemory, Reason: "the data need more memory than maxmemory: this member refuses growing writes; delete, or raise maxmemory"})
 	}
 	return list
 }
@@ -50,8 +50,8 @@ func (srv *Server) diskFull(full bool) {
 
 // alarmed refuses or allows writes on this node according to the alarms in the log. The goroutine that applies calls it.
 func (srv *Server) alarmed(list []sm.Alarm) {
-	srv.guard.overFull.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == cluster.NoSpace }))
-	srv.guard.foreign.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == cluster.Foreign }))
+	srv.guard.overFull.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
+	srv.guard.foreign.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.Foreign }))
 }
 
 // checkQuota raises this node's NOSPACE when its data outgrow quota-bytes, and disarms it when compaction has freed enough. It is called every
@@ -60,14 +60,14 @@ func (c *chores) checkQuota() {
 	srv := c.srv
 	quota := srv.conf.Bytes("quota-bytes")
 	over := quota > 0 && srv.diskUsed() > uint64(quota)
-	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: cluster.NoSpace, Node: srv.replica.ID()})
+	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, Node: srv.replica.ID()})
 	if over == raised {
 		if over {
 			c.reclaim()
 		}
 		return
 	}
-	srv.group.SetAlarmSoon(cluster.NoSpace, srv.replica.ID(), over)
+	srv.group.SetAlarmSoon(members.NoSpace, srv.replica.ID(), over)
 }
 
 // freed says how far deletion and compaction have come. While it stays the same, there is no more disk space to free.
@@ -128,7 +128,7 @@ func raftAlarm(s *session, args [][]byte) resp.Value {
 	case is(args[2], "LIST") && len(args) == 3:
 		var list []resp.Value
 		for _, a := range s.srv.group.Alarms() {
-			list = append(list, resp.Map(resp.BulkString("alarm"), resp.BulkString(a.Name), resp.BulkString("node"), resp.BulkString(cluster.FormatID(a.Node)),
+			list = append(list, resp.Map(resp.BulkString("alarm"), resp.BulkString(a.Name), resp.BulkString("node"), resp.BulkString(members.FormatID(a.Node)),
 				resp.BulkString("member"), resp.BulkString(a.Member), resp.BulkString("reason"), resp.BulkString(a.Reason)))
 		}
 		return resp.Array(list...)
@@ -143,8 +143,8 @@ func (s *session) disarm(which [][]byte) resp.Value {
 	name, node := "", uint64(0)
 	if len(which) > 0 {
 		name = strings.ToUpper(string(which[0]))
-		if name != cluster.NoSpace && name != cluster.Corrupt && name != cluster.Foreign {
-			return resp.Error("ERR the alarms are " + cluster.NoSpace + ", " + cluster.Corrupt + " and " + cluster.Foreign + "; others end with their reason")
+		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign {
+			return resp.Error("ERR the alarms are " + members.NoSpace + ", " + members.Corrupt + " and " + members.Foreign + "; others end with their reason")
 		}
 	}
 	if len(which) > 1 {

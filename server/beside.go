@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/internal/aio"
+	"github.com/redoubt-db/redoubt/replica/aio"
 )
 
 // A node that is alone in its cluster syncs Raft's log while the machine applies the same entries (replica.SyncBeside). So reads see writes that are

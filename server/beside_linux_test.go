@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/redoubt-db/redoubt/internal/aio"
+	"github.com/redoubt-db/redoubt/replica/aio"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -49,7 +49,7 @@ func backupStart(s *session, args [][]byte) resp.Value {
 		}
 		text, number := resp.BulkString, func(n uint64) resp.Value { return resp.BulkString(strconv.FormatUint(n, 10)) }
 		return resp.Map(
-			text("id"), number(id), text("cluster"), text(cluster.FormatID(srv.replica.Cluster())), text("node"), text(cluster.FormatID(srv.replica.ID())),
+			text("id"), number(id), text("cluster"), text(members.FormatID(srv.replica.Cluster())), text("node"), text(members.FormatID(srv.replica.ID())),
 			text("revision"), number(b.rev), text("compacted"), number(b.facts.Compacted), text("applied"), number(b.facts.Applied),
 			text("logtime"), number(uint64(srv.machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.content)),
 		)

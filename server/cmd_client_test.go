@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 )
 
 func TestClientLine(t *testing.T) {
@@ -98,7 +98,7 @@ func TestClientPause(t *testing.T) {
 
 // TestPauseWakesWhomItStops: a command that comes at the end of a pause either runs, or its session is woken.
 func TestPauseWakesWhomItStops(t *testing.T) {
-	srv := &Server{clock: cluster.NewClock(nil)}
+	srv := &Server{clock: members.NewClock(nil)}
 	s, e := &session{srv: srv}, &entry{Spec: &command.Spec{}}
 	for round := range 50_000 {
 		srv.pause.set(math.MaxInt64, true)

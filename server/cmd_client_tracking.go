@@ -3,7 +3,7 @@ package server
 import (
 	"slices"
 
-	"github.com/redoubt-db/redoubt/internal/interest"
+	"github.com/redoubt-db/redoubt/clients/interest"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )

@@ -10,8 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/tlsconf"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -173,7 +173,7 @@ func configResetStat(s *session, _ [][]byte) resp.Value {
 func clusterPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 	view := set.View()
 	for _, p := range pairs {
-		if d, ok := view.Lookup(p[0]); ok && cluster.IsShared(&d) {
+		if d, ok := view.Lookup(p[0]); ok && members.IsShared(&d) {
 			shared = append(shared, [2]string{d.Name, p[1]})
 		}
 	}
@@ -183,7 +183,7 @@ func clusterPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 // setShared runs a CONFIG SET that names directives of the whole cluster. Those go through the log first. Then all pairs are set on this node.
 func (s *session) setShared(shared, pairs [][2]string) {
 	s.wait()
-	s.srv.submit(0, cluster.ConfigRequest(shared), func(_ []byte, failed bool) {
+	s.srv.submit(0, members.ConfigRequest(shared), func(_ []byte, failed bool) {
 		s.loop.post(func() {
 			s.loop.enter()
 			defer s.loop.leave()

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/words"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 func monitorCommands() []sessionCommand {

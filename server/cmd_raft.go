@@ -8,7 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
@@ -51,17 +51,17 @@ func raftInfo(s *session, _ [][]byte) resp.Value {
 	info := srv.replica.Info()
 	leader := ""
 	if info.Leader.Known {
-		leader = cluster.FormatID(info.Leader.ID)
+		leader = members.FormatID(info.Leader.ID)
 	}
 	role := "none"
 	for _, m := range info.Members {
 		if m.ID == info.Node {
-			role = cluster.RoleName(m.Role)
+			role = members.RoleName(m.Role)
 		}
 	}
 	text := resp.BulkString
 	return resp.Map(
-		text("node"), text(cluster.FormatID(info.Node)), text("cluster"), text(cluster.FormatID(info.Cluster)), text("role"), text(role),
+		text("node"), text(members.FormatID(info.Node)), text("cluster"), text(members.FormatID(info.Cluster)), text("role"), text(role),
 		text("leader"), text(leader), text("term"), resp.Int(int64(info.Term)), text("applied"), resp.Int(int64(info.Applied)),
 		text("log-first"), resp.Int(int64(info.LogFirst)), text("log-last"), resp.Int(int64(info.LogLast)),
 		text("raft"), text(srv.group.Own.Raft), text("client"), text(srv.group.Own.Client),
@@ -90,7 +90,7 @@ func raftMembers(s *session, _ [][]byte) resp.Value {
 			silent = srv.group.Silence(m.Node).Milliseconds()
 		}
 		list = append(list, resp.Map(
-			text("node"), text(cluster.FormatID(m.Node)), text("name"), text(m.Name), text("role"), text(cluster.RoleName(m.Role)),
+			text("node"), text(members.FormatID(m.Node)), text("name"), text(m.Name), text("role"), text(members.RoleName(m.Role)),
 			text("leader"), resp.Int(int64(boolNumber(leader.Known && leader.ID == m.Node))),
 			text("raft"), text(m.Raft), text("client"), text(m.Client), text("applied"), resp.Int(applied), text("heard-ms"), resp.Int(age), text("disk-us"), resp.Int(disk),
 			text("silent-ms"), resp.Int(silent),
@@ -117,7 +117,7 @@ func changed(err error) resp.Value {
 		return resp.Error("ERR the last voter cannot be removed")
 	case errors.Is(err, replica.ErrNotVoter):
 		return resp.Error("ERR that node is a learner and cannot lead: make it a voter with RAFT PROMOTE first")
-	case errors.Is(err, cluster.ErrNoQuorum):
+	case errors.Is(err, members.ErrNoQuorum):
 		return noQuorum
 	case errors.Is(err, context.DeadlineExceeded):
 		return resp.Error("NOQUORUM no quorum of nodes agreed in time; look at RAFT MEMBERS before you ask again")
@@ -130,7 +130,7 @@ func changed(err error) resp.Value {
 // changing runs a change of the membership on the pool, and then replies.
 func (s *session) changing(change func(ctx context.Context) error) resp.Value {
 	return s.later(func() resp.Value {
-		ctx, cancel := context.WithTimeout(context.Background(), cluster.ChangeMax)
+		ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
 		defer cancel()
 		return changed(change(ctx))
 	})
@@ -217,6 +217,6 @@ func raftHash(s *session, args [][]byte) resp.Value {
 		if err != nil {
 			return command.ErrorReply(err)
 		}
-		return resp.BulkString(cluster.FormatID(sum))
+		return resp.BulkString(members.FormatID(sum))
 	})
 }

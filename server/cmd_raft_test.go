@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -18,7 +18,7 @@ func TestAddedAtAnothersAddress(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	add := func(m sm.Member) string {
-		return c.do("RAFT ADD " + cluster.FormatID(m.Node) + " " + m.Raft + " " + m.Client)
+		return c.do("RAFT ADD " + members.FormatID(m.Node) + " " + m.Raft + " " + m.Client)
 	}
 	const reached = "is reached at that address"
 	for i, x := range []struct {
@@ -63,7 +63,7 @@ func says(text string) func(_, _ uint64) []byte {
 }
 
 func helloOf(node uint64) []byte {
-	return (&cluster.Hello{State: "member", Node: node}).Value().Append(nil, resp.RESP2)
+	return (&members.Hello{State: "member", Node: node}).Value().Append(nil, resp.RESP2)
 }
 
 // answering is an address where everybody gets the same answer: none if it is empty, and no connection if it is nil.

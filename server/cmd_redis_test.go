@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/corpus"
+	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 

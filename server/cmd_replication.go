@@ -10,8 +10,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/cluster"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -127,7 +127,7 @@ func (srv *Server) link(client transport) (l link) {
 		h, told := srv.group.Last(m.Node)
 		switch {
 		case l.leads:
-			l.replicas = append(l.replicas, replicaLink{host, port, told && h.Age < cluster.Fresh, h.Applied, h.Age})
+			l.replicas = append(l.replicas, replicaLink{host, port, told && h.Age < members.Fresh, h.Applied, h.Age})
 		case leader.Known && m.Node == leader.ID:
 			l.host, l.port = host, port
 			if told {
@@ -214,7 +214,7 @@ func infoReplication(srv *Server, w *infoWriter) {
 	w.field("repl_backlog_first_byte_offset", 0)
 	w.field("repl_backlog_histlen", 0)
 	w.field("stale_reads_msec", srv.group.Staleness().Milliseconds())
-	w.field("corrupt_nodes", strings.Join(cluster.FormatIDs(srv.group.Corrupted()), ","))
+	w.field("corrupt_nodes", strings.Join(members.FormatIDs(srv.group.Corrupted()), ","))
 }
 
 // replID returns the cluster's id in the form of a replication id of Redis.

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/diagnostics"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -31,13 +31,13 @@ func TestCorruptNodeIsNamed(t *testing.T) {
 		nodes[0].do(t, "DEBUG POPULATE 1500 k"+strconv.Itoa(next))
 		for _, n := range nodes {
 			info := n.do(t, "INFO replication").Text
-			if !strings.Contains(info, "corrupt_nodes:"+cluster.FormatID(id)+"\r\n") {
+			if !strings.Contains(info, "corrupt_nodes:"+members.FormatID(id)+"\r\n") {
 				return false
 			}
 		}
 		return true
 	})
-	if alarms := nodes[1].do(t, "RAFT ALARM LIST").String(); !strings.Contains(alarms, "CORRUPT") || !strings.Contains(alarms, cluster.FormatID(id)) {
+	if alarms := nodes[1].do(t, "RAFT ALARM LIST").String(); !strings.Contains(alarms, "CORRUPT") || !strings.Contains(alarms, members.FormatID(id)) {
 		t.Errorf("RAFT ALARM LIST = %s", alarms)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/diskspace"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
 // TestFullDisks: a follower whose disk fills up says so early, to all members. These go on without it, until the voters that have room are no

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/accounts"
+	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/internal/client"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/console"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/server/internal/console"
 )
 
 // consoleNode is the console.Node through which the web console uses this server.
@@ -65,7 +65,7 @@ func (c consoleNode) State(ctx context.Context) string {
 func (c consoleNode) Dial() (*client.Conn, error) {
 	srv := c.srv
 	if srv.loading.Load() {
-		return nil, client.Refusal(cluster.LoadingReply.Text())
+		return nil, client.Refusal(members.LoadingReply.Text())
 	}
 	near, far := net.Pipe()
 	go srv.net.serveStream(srv.net.inside, newStreamConn(far, overUnix, consoleAddress), func() {})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -112,7 +112,7 @@ func TestRotIsFound(t *testing.T) {
 			holds(t, "every node names the one that differs", func() bool {
 				for _, n := range nodes {
 					info := n.do(t, "INFO replication").Text
-					if !strings.Contains(info, "corrupt_nodes:"+cluster.FormatID(bad.replica.ID())+"\r\n") {
+					if !strings.Contains(info, "corrupt_nodes:"+members.FormatID(bad.replica.ID())+"\r\n") {
 						return false
 					}
 				}

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"github.com/redoubt-db/redoubt/internal/diskspace"
-	"github.com/redoubt-db/redoubt/internal/fromredis"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"golang.org/x/sys/unix"
 )
 

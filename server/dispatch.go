@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -336,7 +336,7 @@ func (s *session) refuse(e *entry, args [][]byte) resp.Value {
 		}
 	}
 	if srv.loading.Load() && e.Flags&command.Loading == 0 && !(s.stale && e.Read != nil && e.Write == nil) {
-		return cluster.LoadingReply
+		return members.LoadingReply
 	}
 	if r := srv.refuseFollower(e); !r.IsNone() {
 		return r

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"github.com/redoubt-db/redoubt/internal/diskspace"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
 // SYNC sends a client all data as an RDB file. The obvious ways are to write the data to the socket directly, or to generate it twice, first for its

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/fromredis"
+	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// REPLICAOF makes the group follow a Redis server: see internal/fromredis. This file has the commands, replies and INFO fields that clients see.
+// REPLICAOF makes the group follow a Redis server: see fromredis. This file has the commands, replies and INFO fields that clients see.
 
 func (srv *Server) newIntake() *fromredis.Intake {
 	return fromredis.New(fromredis.Options{
@@ -99,7 +99,7 @@ func (s *session) promote() resp.Value {
 		if srv.leads() {
 			return resp.OK()
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), cluster.ChangeMax)
+		ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
 		defer cancel()
 		return changed(lead(ctx))
 	})

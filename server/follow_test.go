@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/redisdir"
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/rdb"
 )
 

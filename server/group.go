@@ -6,9 +6,9 @@ import (
 	"net"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/accounts"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/tlsconf"
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -18,8 +18,8 @@ import (
 const removedGrace = 300 * time.Millisecond
 
 // newGroup returns the cluster group, and gives package cluster the functions of the server that it needs.
-func (srv *Server) newGroup(dir string) *cluster.Group {
-	return cluster.New(cluster.Options{
+func (srv *Server) newGroup(dir string) *members.Group {
+	return members.New(members.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Dir: dir, Run: srv.runID, Semantics: srv.knows, Memory: srv.memory,
 		Submit:   func(request [][]byte, done func(reply []byte, failed bool)) { srv.submit(0, request, done) },
 		Await:    func(request ...[]byte) error { return srv.await(0, request...) },
@@ -48,7 +48,7 @@ func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 			return nil, err
 		}
 	}
-	_, err = listenAt(view, cluster.ClientPort(view), func(l net.Listener, _ string) {
+	_, err = listenAt(view, members.ClientPort(view), func(l net.Listener, _ string) {
 		if secure != nil {
 			l = tls.NewListener(l, secure)
 		}

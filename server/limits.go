@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -44,7 +44,7 @@ var busyReply = resp.Error("BUSY this node has not applied yet what is committed
 func (g *guard) refusal() resp.Value {
 	switch {
 	case g.foreign.Load():
-		return resp.Error("READONLY " + cluster.ClaimedReason)
+		return resp.Error("READONLY " + members.ClaimedReason)
 	case g.noSpace.Load():
 		return noSpaceReply
 	case g.overFull.Load():

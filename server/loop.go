@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/redoubt-db/redoubt/internal/evloop"
+	"github.com/redoubt-db/redoubt/clients/evloop"
 	"github.com/redoubt-db/redoubt/replica"
 )
 

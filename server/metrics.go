@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/diskspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
 // collector collects the metrics for each request of /metrics. It reads counters that the server keeps anyway, so metrics cost commands nothing.
@@ -80,7 +80,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 func (srv *Server) collectAlarms(to chan<- prometheus.Metric) {
 	raised := prometheus.NewDesc("redoubt_alarm_raised", "1 for each alarm that is raised, with the client address of the member that has the fault.", []string{"alarm", "member"}, nil)
 	for _, a := range srv.group.Alarms() {
-		to <- prometheus.MustNewConstMetric(raised, gauge, 1, a.Name, strings.ToValidUTF8(cmp.Or(a.Member, cluster.FormatID(a.Node)), "_"))
+		to <- prometheus.MustNewConstMetric(raised, gauge, 1, a.Name, strings.ToValidUTF8(cmp.Or(a.Member, members.FormatID(a.Node)), "_"))
 	}
 }
 
@@ -94,7 +94,7 @@ func (srv *Server) collectGroup(to chan<- prometheus.Metric) {
 	trip := prometheus.NewDesc("redoubt_member_round_trip_seconds", "The shortest round trip to another member of late, by its client address.", []string{"member"}, nil)
 	for _, m := range srv.group.Members() {
 		if h, ok := srv.group.News(m.Node); ok && h.Trip() > 0 {
-			to <- prometheus.MustNewConstMetric(trip, gauge, h.Trip().Seconds(), strings.ToValidUTF8(cmp.Or(m.Client, cluster.FormatID(m.Node)), "_"))
+			to <- prometheus.MustNewConstMetric(trip, gauge, h.Trip().Seconds(), strings.ToValidUTF8(cmp.Or(m.Client, members.FormatID(m.Node)), "_"))
 		}
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/clients/unixsocket"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/unixsocket"
+	"github.com/redoubt-db/redoubt/members"
 )
 
 // network has the listeners for clients. If the system has epoll, event loops serve plain TCP and unix sockets. Goroutines serve
@@ -133,7 +133,7 @@ type bindHost struct {
 func bindHosts(words []string) (hosts []bindHost) {
 	for _, w := range words {
 		name, optional := strings.CutPrefix(w, "-")
-		hosts = append(hosts, bindHost{cluster.ListenHost(name), optional})
+		hosts = append(hosts, bindHost{members.ListenHost(name), optional})
 	}
 	if len(hosts) == 0 {
 		hosts = append(hosts, bindHost{name: "0.0.0.0"})

@@ -5,7 +5,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/redoubt-db/redoubt/internal/evloop"
+	"github.com/redoubt-db/redoubt/clients/evloop"
 	"github.com/redoubt-db/redoubt/resp"
 	"golang.org/x/sys/unix"
 )

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
@@ -15,7 +15,7 @@ import (
 // member answers RAFT HELLO once it has something to say, and nothing else.
 type member struct {
 	addr string
-	says atomic.Pointer[cluster.Hello]
+	says atomic.Pointer[members.Hello]
 }
 
 func startMember(t *testing.T) *member {
@@ -74,7 +74,7 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	was, moved := net.JoinHostPort("127.0.0.1", strconv.Itoa(nobody)), "127.0.0.1:1"
-	if got := n.dial(t).do("RAFT ADD " + cluster.FormatID(id) + " " + was + " " + was); got != "OK" {
+	if got := n.dial(t).do("RAFT ADD " + members.FormatID(id) + " " + was + " " + was); got != "OK" {
 		t.Fatal(got)
 	}
 	own := n.replica.Cluster()
@@ -87,8 +87,8 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 	if !n.replica.Leader().Known || n.replica.Address(id) != was {
 		t.Fatalf("before the member answers it is at %s, want %s, and there is a leader: %+v", n.replica.Address(id), was, n.replica.Leader())
 	}
-	other.says.Store(&cluster.Hello{State: "member", You: "voter", Cluster: own, Node: id,
-		Members: []cluster.Member{{Member: sm.Member{Node: id, Raft: moved, Client: other.addr}}}})
+	other.says.Store(&members.Hello{State: "member", You: "voter", Cluster: own, Node: id,
+		Members: []members.Member{{Member: sm.Member{Node: id, Raft: moved, Client: other.addr}}}})
 	waitFor(t, "the new address", func() bool { return n.replica.Address(id) == moved })
 
 	if err := n.place(id, was, was); err != nil {

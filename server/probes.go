@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"github.com/redoubt-db/redoubt/internal/console"
+	"github.com/redoubt-db/redoubt/server/internal/console"
 	"golang.org/x/net/netutil"
 )
 

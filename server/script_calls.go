@@ -3,8 +3,8 @@ package server
 import (
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/diagnostics"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
 // nanosOfStep estimates the time of one step of a script. The state machine has no clock, so the run times of commands that scripts call are computed

@@ -11,8 +11,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/cluster"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -84,7 +84,7 @@ func equal(t *testing.T, nodes []*groupNode) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		hashes[cluster.FormatID(content)] = true
+		hashes[members.FormatID(content)] = true
 	}
 	if len(hashes) != 1 {
 		t.Errorf("the content at %d has the hashes %v", rev, hashes)

@@ -17,22 +17,22 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/diagnostics"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/accounts"
-	"github.com/redoubt-db/redoubt/internal/aio"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/console"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
-	"github.com/redoubt-db/redoubt/internal/diskspace"
-	"github.com/redoubt-db/redoubt/internal/fromredis"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/memory"
-	"github.com/redoubt-db/redoubt/internal/sentinel"
-	"github.com/redoubt-db/redoubt/internal/tlsconf"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/members/sentinel"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/replica/aio"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/server/internal/console"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
 	watching "github.com/redoubt-db/redoubt/watch"
 )
@@ -80,7 +80,7 @@ type Server struct {
 	version string
 	runID   string
 	knows   uint64 // newest semantics version that this node knows
-	clock   *cluster.Clock
+	clock   *members.Clock
 	table   *command.Table
 	public  *command.Table // table with the names that rename-command gives
 	entries map[string]*entry
@@ -99,7 +99,7 @@ type Server struct {
 	secure         tlsconf.Current // after the start it changes only under conf.Set's lock
 	pool           *pool
 	chores         *chores
-	group          *cluster.Group
+	group          *members.Group
 	loading        atomic.Bool // Open has not finished
 	clients        clientList
 	clientMemory   clientMemory
@@ -161,7 +161,7 @@ func Open(o Options) (*Server, error) {
 	if o.Fatal == nil {
 		o.Fatal = func(reason string) { o.Log.Error(reason) }
 	}
-	srv := &Server{memory: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: cluster.NewClock(o.Wall), knows: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientRoom: o.ClientRoom, socketPerm: o.SocketPerm, trouble: trouble{log: o.Log}}
+	srv := &Server{memory: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall), knows: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientRoom: o.ClientRoom, socketPerm: o.SocketPerm, trouble: trouble{log: o.Log}}
 	srv.keepLog()
 	srv.disk.Conf, srv.disk.Log, srv.disk.Full = srv.conf, srv.log, srv.diskFull
 	srv.changes = srv.newChangeLog()
@@ -332,7 +332,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.machine.ShowScripts(scriptWitness{srv})
 	heartbeat, election := from.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
-		Tick:           cluster.Tick,
+		Tick:           members.Tick,
 		HeartbeatTicks: heartbeat,
 		ElectionTicks:  election,
 		TLS:            own.TLS,

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/internal/cluster"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -65,9 +65,9 @@ func clusterID(node uint64) string { return fmt.Sprintf("%016x%024x", node, 0) }
 // that answers is shown as the master. So clients find a master that runs, and all nodes name the same one.
 func (srv *Server) shard(client transport) []shardNode {
 	leader := srv.replica.Leader()
-	members := srv.group.Members() // sorted by id
-	list := make([]shardNode, 0, len(members))
-	for _, m := range members {
+	all := srv.group.Members() // sorted by id
+	list := make([]shardNode, 0, len(all))
+	for _, m := range all {
 		n := shardNode{id: clusterID(m.Node), self: m.Node == srv.replica.ID(), applied: srv.replica.Applied()}
 		n.host, n.port = splitAddress(m.Client)
 		n.port = srv.clientPort(m.Node, n.port, client)
@@ -76,7 +76,7 @@ func (srv *Server) shard(client transport) []shardNode {
 		n.up = n.self || leads
 		if !n.self {
 			h, heard := srv.group.Last(m.Node)
-			n.up = n.up || heard && h.Age < cluster.Fresh && h.KnowsCluster()
+			n.up = n.up || heard && h.Age < members.Fresh && h.KnowsCluster()
 			if n.applied = h.Applied; heard {
 				n.heard = srv.clock.Wall().UnixMilli() - h.Age.Milliseconds()
 			}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/corpus"
+	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/diagnostics"
+	"github.com/redoubt-db/redoubt/clients/histogram"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
-	"github.com/redoubt-db/redoubt/internal/histogram"
 	"github.com/redoubt-db/redoubt/sm"
 )
 

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/redistest"
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/test/redistest"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/cluster"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/members"
 )
 
 // TestGroupSettings: what one member is told of memory and of Raft's timing holds for all, also for one that joins or starts again.
@@ -18,7 +18,7 @@ func TestGroupSettings(t *testing.T) {
 	if got := nodes[1].do(t, "CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru heartbeat-interval 60 election-timeout 700").String(); got != "OK" {
 		t.Fatal(got)
 	}
-	want := cluster.Timing{Heartbeat: 60 * time.Millisecond, Election: 700 * time.Millisecond}
+	want := members.Timing{Heartbeat: 60 * time.Millisecond, Election: 700 * time.Millisecond}
 	has := func(n *groupNode) bool {
 		view := n.conf.View()
 		return view.Bytes("maxmemory") == 100<<20 && view.String("maxmemory-policy") == "allkeys-lru" && view.Int("heartbeat-interval") == 60 && view.Int("election-timeout") == 700

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/cluster"
-	"github.com/redoubt-db/redoubt/internal/tlsconf"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
 )
@@ -25,13 +25,13 @@ func memberOptions(t *testing.T, ca *certs.Authority) (options []string) {
 }
 
 // nodeWith connects to others as a node with these options does.
-func nodeWith(t *testing.T, options ...string) *cluster.Group {
+func nodeWith(t *testing.T, options ...string) *members.Group {
 	t.Helper()
 	set, _, err := conf.Load(options, strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return cluster.New(cluster.Options{Conf: set, Key: func() string { return "" }})
+	return members.New(members.Options{Conf: set, Key: func() string { return "" }})
 }
 
 // TestMembersOverTLS forms three nodes that offer nothing but TLS, and refuses a node without a certificate of theirs.
@@ -54,7 +54,7 @@ func TestMembersOverTLS(t *testing.T) {
 	ours := nodeWith(t, memberOptions(t, ca)...)
 	serveOverTLS(t, ours, nodes)
 	n := nodes[0]
-	for what, other := range map[string]*cluster.Group{"without TLS": nodeWith(t), "with another's certificate": nodeWith(t, memberOptions(t, certs.NewAuthority(t))...)} {
+	for what, other := range map[string]*members.Group{"without TLS": nodeWith(t), "with another's certificate": nodeWith(t, memberOptions(t, certs.NewAuthority(t))...)} {
 		c, err := other.Dial(t.Context(), n.addr())
 		if err == nil {
 			_, err = c.Do(time.Second, "RAFT", "HELLO")
@@ -84,7 +84,7 @@ func TestMembersOverTLS(t *testing.T) {
 }
 
 // serveOverTLS has a group of three vote, and each of them serve a client with a certificate.
-func serveOverTLS(t *testing.T, ours *cluster.Group, nodes []*groupNode) {
+func serveOverTLS(t *testing.T, ours *members.Group, nodes []*groupNode) {
 	t.Helper()
 	holds(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
 	for i, line := range []string{"SET k v", "GET k", "GET k"} {

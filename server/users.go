@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/accounts"
-	"github.com/redoubt-db/redoubt/internal/cluster"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -199,7 +199,7 @@ func (s *session) changingUsers(change func(now accounts.State) ([]keyspace.User
 func (s *session) setPassword(password string, shared, pairs [][2]string) resp.Value {
 	return s.changingUsers(func(now accounts.State) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
 		if len(shared) > 0 {
-			s.srv.submit(0, cluster.ConfigRequest(shared), nil)
+			s.srv.submit(0, members.ConfigRequest(shared), nil)
 		}
 		if err := s.srv.conf.ChangeAs(isLocal(s.conn), pairs, s.srv.reviewConf); err != nil {
 			return resp.Error("ERR " + err.Error())

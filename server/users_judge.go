@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/diagnostics"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )

@@ -138,7 +138,7 @@ func invariantFrame() bool {
 			raised = true
 		case raised && strings.HasPrefix(f.Function, module):
 			pkg := f.Function[len(module):]
-			return slices.ContainsFunc([]string{"mvcc.", "lease.", "internal/slab.", "internal/ranked."}, func(below string) bool { return strings.HasPrefix(pkg, below) })
+			return slices.ContainsFunc([]string{"mvcc.", "lease.", "mvcc/internal/slab.", "mvcc/internal/ranked."}, func(below string) bool { return strings.HasPrefix(pkg, below) })
 		}
 		if !more {
 			return false

@@ -9,7 +9,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/internal/uring"
+	"github.com/redoubt-db/redoubt/clients/uring"
 	"github.com/redoubt-db/redoubt/test/wire"
 	"golang.org/x/sys/unix"
 )

@@ -12,9 +12,9 @@ import (
 
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"github.com/redoubt-db/redoubt/internal/redisdir"
 	"github.com/redoubt-db/redoubt/server"
 )
 

@@ -16,13 +16,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/descriptors"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/logfile"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/pidfile"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/procs"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/descriptors"
-	"github.com/redoubt-db/redoubt/internal/logfile"
 	"github.com/redoubt-db/redoubt/internal/malloc"
-	"github.com/redoubt-db/redoubt/internal/pidfile"
-	"github.com/redoubt-db/redoubt/internal/procs"
-	"github.com/redoubt-db/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/server"
 	"golang.org/x/sys/unix"
 )

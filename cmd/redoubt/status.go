@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/redoubt-db/redoubt/backup"
-	"github.com/redoubt-db/redoubt/internal/status"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/status"
 )
 
 // remoteFlags adds the flags with which a tool reaches a running node. After they are parsed, from returns their values.

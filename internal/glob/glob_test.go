@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/internal/redistest"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 // cases are the odd corners. TestLikeRedis asks a real server about each of them.

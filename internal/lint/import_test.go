@@ -13,83 +13,83 @@ var mayImport = map[string][]string{
 	"acl":        {"internal/glob"},
 	"lease":      {},
 	"rdb":        {},
-	"resp":       {"internal/words"},
-	"conf":       {"internal/glob", "internal/words"},  // CONFIG GET takes patterns
-	"mvcc":       {"internal/slab", "internal/ranked"}, // its memory
-	"keyspace":   {"mvcc", "lease", "rdb", "internal/geo", "internal/glob", "internal/origins"},
-	"script":     {"resp", "script/lua", "internal/words"},
+	"resp":       {"resp/words"},
+	"conf":       {"internal/glob", "resp/words"},                // CONFIG GET takes patterns
+	"mvcc":       {"mvcc/internal/slab", "mvcc/internal/ranked"}, // its memory
+	"keyspace":   {"mvcc", "lease", "rdb", "keyspace/geo", "internal/glob", "keyspace/internal/origins"},
+	"script":     {"resp", "script/lua", "resp/words"},
 	"script/lua": {"internal/exact"},                                                                           // could be used without the rest
-	"command":    {"keyspace", "script", "script/lua", "acl", "resp", "mvcc", "internal/geo", "internal/glob"}, // mvcc for revisions, which are replies and arguments
+	"command":    {"keyspace", "script", "script/lua", "acl", "resp", "mvcc", "keyspace/geo", "internal/glob"}, // mvcc for revisions, which are replies and arguments
 	"sm":         {"command", "keyspace", "mvcc", "lease", "resp"},
-	"watch":      {"mvcc", "internal/glob", "keyspace", "command", "resp"}, // followers name keys by patterns, and get replies
-	"replica":    {"internal/raftwire", "internal/raftlog"},                // bytes only
+	"watch":      {"mvcc", "internal/glob", "keyspace", "command", "resp"},  // followers name keys by patterns, and get replies
+	"replica":    {"replica/internal/raftwire", "replica/internal/raftlog"}, // bytes only
 	"server": {"sm", "replica", "watch", "command", "acl", "conf", "resp", // the table of the design, and for views of its reads:
 		"keyspace", "mvcc", "internal/glob", "internal/datadir",
-		"internal/evloop", "internal/aio", "internal/words",
-		"internal/alarm", "internal/fromredis",
-		"internal/unixsocket",
-		"internal/accounts", "internal/client", "internal/cluster", "internal/console", "internal/diagnostics", "internal/diskspace", "internal/histogram", "internal/sentinel", "internal/interest",
-		"internal/tlsconf", "internal/malloc", "internal/memory"}, // to account for memory, and to give it back
+		"clients/evloop", "replica/aio", "resp/words",
+		"members/alarm", "fromredis",
+		"clients/unixsocket",
+		"clients/accounts", "internal/client", "members", "server/internal/console", "clients/diagnostics", "server/internal/diskspace", "clients/histogram", "members/sentinel", "clients/interest",
+		"conf/tlsconf", "internal/malloc", "internal/memory"}, // to account for memory, and to give it back
 	"backup": {"sm", "mvcc", "replica", "command", "resp", "internal/datadir", "internal/client"}, // a node without clients
-	"cmd/redoubt": {"server", "conf", "backup", "internal/status", "internal/client", "internal/datadir", "internal/redisdir", "internal/malloc", "internal/procs",
-		"internal/descriptors", "internal/pidfile", "internal/logfile", "internal/systemd"},
+	"cmd/redoubt": {"server", "conf", "backup", "cmd/redoubt/internal/status", "internal/client", "internal/datadir", "fromredis/redisdir", "internal/malloc", "cmd/redoubt/internal/procs",
+		"cmd/redoubt/internal/descriptors", "cmd/redoubt/internal/pidfile", "cmd/redoubt/internal/logfile", "cmd/redoubt/internal/systemd"},
 
-	"internal/descriptors": {}, // the process and what is around it
-	"internal/logfile":     {},
-	"internal/pidfile":     {},
-	"internal/systemd":     {},
-	"internal/unixsocket":  {},
+	"cmd/redoubt/internal/descriptors": {}, // the process and what is around it
+	"cmd/redoubt/internal/logfile":     {},
+	"cmd/redoubt/internal/pidfile":     {},
+	"cmd/redoubt/internal/systemd":     {},
+	"clients/unixsocket":               {},
 
-	"internal/accounts":    {"acl", "command", "conf", "keyspace"}, // users, without sessions
-	"internal/alarm":       {},
-	"internal/aio":         {}, // files
-	"internal/client":      {"resp"},
-	"internal/cluster":     {"conf", "replica", "sm", "command", "keyspace", "mvcc", "resp", "internal/alarm", "internal/client", "internal/datadir", "internal/tlsconf"}, // the members, without clients
-	"internal/console":     {"internal/client"},
-	"internal/status":      {"internal/client"},
-	"internal/corpus":      {"command", "internal/words", "keyspace", "mvcc", "resp"}, // runs scripts in process, among other ways
-	"internal/datadir":     {},
-	"internal/diagnostics": {"resp"}, // the figures are a reply
-	"internal/diskspace":   {"conf", "internal/datadir"},
-	"internal/histogram":   {},
-	"internal/sentinel":    {"keyspace"},                                                                                                                                         // for its messages
-	"internal/exact":       {},                                                                                                                                                   // arithmetic that is alike on every machine
-	"internal/fromredis":   {"conf", "command", "keyspace", "mvcc", "sm", "internal/cluster", "internal/datadir", "internal/redisdir", "internal/redisrepl", "internal/tlsconf"}, // into the log, without clients
-	"internal/geo":         {"internal/exact"},
-	"internal/glob":        {},
-	"internal/interest":    {"mvcc"},
-	"internal/lint":        {},
-	"internal/malloc":      {},
-	"internal/memory":      {"internal/malloc"},
-	"internal/raftwire":    {},
-	"internal/evloop":      {"internal/uring"}, // sockets
-	"internal/tlsconf":     {"conf"},
-	"internal/uring":       {},
-	"internal/words":       {},
-	"internal/origins":     {},
-	"internal/procs":       {},
-	"internal/slab":        {},
-	"internal/ranked":      {"internal/slab"},
-	"internal/raftlog":     {"internal/aio"}, // Raft's entries, bytes to it; how they get to the disk
-	"internal/redisdir":    {"rdb", "internal/words"},
-	"internal/redisrepl":   {"internal/redisdir", "resp"},
-	"internal/redistest":   {"script/lua"}, // for tests only
+	"clients/accounts":             {"acl", "command", "conf", "keyspace"}, // users, without sessions
+	"members/alarm":                {},
+	"replica/aio":                  {}, // files
+	"internal/client":              {"resp"},
+	"members":                      {"conf", "replica", "sm", "command", "keyspace", "mvcc", "resp", "members/alarm", "internal/client", "internal/datadir", "conf/tlsconf"}, // the members, without clients
+	"server/internal/console":      {"internal/client"},
+	"cmd/redoubt/internal/status":  {"internal/client"},
+	"test/corpus":                  {"command", "resp/words", "keyspace", "mvcc", "resp"}, // runs scripts in process, among other ways
+	"internal/datadir":             {},
+	"clients/diagnostics":          {"resp"}, // the figures are a reply
+	"server/internal/diskspace":    {"conf", "internal/datadir"},
+	"clients/histogram":            {},
+	"members/sentinel":             {"keyspace"},                                                                                                                                       // for its messages
+	"internal/exact":               {},                                                                                                                                                 // arithmetic that is alike on every machine
+	"fromredis":                    {"conf", "command", "keyspace", "mvcc", "sm", "members", "internal/datadir", "fromredis/redisdir", "fromredis/internal/redisrepl", "conf/tlsconf"}, // into the log, without clients
+	"keyspace/geo":                 {"internal/exact"},
+	"internal/glob":                {},
+	"clients/interest":             {"mvcc"},
+	"internal/lint":                {},
+	"internal/malloc":              {},
+	"internal/memory":              {"internal/malloc"},
+	"replica/internal/raftwire":    {},
+	"clients/evloop":               {"clients/uring"}, // sockets
+	"conf/tlsconf":                 {"conf"},
+	"clients/uring":                {},
+	"resp/words":                   {},
+	"keyspace/internal/origins":    {},
+	"cmd/redoubt/internal/procs":   {},
+	"mvcc/internal/slab":           {},
+	"mvcc/internal/ranked":         {"mvcc/internal/slab"},
+	"replica/internal/raftlog":     {"replica/aio"}, // Raft's entries, bytes to it; how they get to the disk
+	"fromredis/redisdir":           {"rdb", "resp/words"},
+	"fromredis/internal/redisrepl": {"fromredis/redisdir", "resp"},
+	"test/redistest":               {"script/lua"}, // for tests only
 }
 
 // blackBoxes know the server by its command line and its protocol only: what lies in these folders may import the packages named here.
 var blackBoxes = map[string][]string{
-	"test":  {"internal/corpus", "test/certs", "test/process", "test/wire"},
-	"bench": {"bench/load", "test/process", "test/wire", "internal/uring"}, // system calls, of which its clients make many
+	"test":  {"test/corpus", "test/certs", "test/process", "test/wire"},
+	"bench": {"bench/load", "test/process", "test/wire", "clients/uring"}, // system calls, of which its clients make many
 }
 
 // allowed returns what a folder may import.
 func allowed(dir string) (imports []string, known bool) {
-	top, _, below := strings.Cut(dir, "/")
-	if imports, known = blackBoxes[top]; known && below {
+	if imports, known = mayImport[dir]; known {
 		return imports, true
 	}
-	imports, known = mayImport[dir]
-	return imports, known
+	top, _, below := strings.Cut(dir, "/")
+	imports, known = blackBoxes[top]
+	return imports, known && below
 }
 
 func TestImports(t *testing.T) {

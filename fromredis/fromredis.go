@@ -1,0 +1,152 @@
+// Package fromredis copies the data of a redis-server into a group. A new node can import the server's files when it starts. A running group can also follow a
+// running redis-server as its replica, while the users move their clients to the group. Commands from both sources go through the log. The package does not
+// deal with clients.
+package fromredis
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// Options holds the parts of the node that an Intake uses.
+type Options struct {
+	Conf  *conf.Set
+	Log   *slog.Logger
+	Clock *members.Clock
+	Table *command.Table // finds the commands that imported data may contain
+	// Submit proposes a command for the database db. origin is the name under which its changes are recorded. done must not block.
+	Submit func(origin string, db uint32, args [][]byte, done Settled)
+	// Propose adds a request to the next batch. appendTo appends the request, which has about size bytes, to the batch. done must not block.
+	Propose func(size int, appendTo func(batch []byte) []byte, done Settled)
+}
+
+// Settled is called with the outcome of a request. reply is its reply. If failed is true, it is unknown whether the request was applied.
+type Settled func(reply []byte, failed bool)
+
+// Intake imports the data of a redis-server on this node, or follows a running redis-server while this node leads the group.
+type Intake struct {
+	Options
+	machine *sm.Machine // nil until Join
+	files   files
+	follower
+}
+
+// New returns an Intake. It does nothing until its methods are called.
+func New(o Options) *Intake { return &Intake{Options: o} }
+
+// Join gives the Intake the state machine of the node. It must be called before the machine applies any entry.
+func (n *Intake) Join(machine *sm.Machine) { n.machine = machine }
+
+// ErrNotSettled means that it is unknown whether a request was applied.
+var ErrNotSettled = errors.New("fromredis: request was not settled")
+
+// settledError returns the error of a request from the arguments of Settled: ErrNotSettled, the error reply, or nil.
+func settledError(reply []byte, failed bool) error {
+	switch {
+	case failed:
+		return ErrNotSettled
+	case len(reply) > 0 && reply[0] == '-':
+		return errors.New(oneLine(string(reply[1:])))
+	}
+	return nil
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+// ask proposes a command and waits for its reply.
+func (n *Intake) ask(args ...[]byte) (reply string, err error) {
+	done := make(chan struct{})
+	n.Submit("", 0, args, func(b []byte, failed bool) {
+		reply, err = string(b), settledError(b, failed)
+		close(done)
+	})
+	<-done
+	return reply, err
+}
+
+// control proposes the internal command FOLLOW with args, and waits until it is applied. FOLLOW changes which server the group follows, and how far it is.
+func (n *Intake) control(args ...string) error {
+	request := [][]byte{[]byte(" FOLLOW")}
+	for _, a := range args {
+		request = append(request, []byte(a))
+	}
+	_, err := n.ask(request...)
+	return err
+}
+
+// requestHead is an upper limit for the bytes that a request of proposeFollowed has in addition to its commands.
+const requestHead = 64
+
+// proposeFollowed proposes the commands between two places of the followed stream or file. They are applied only if the state is exactly at from. Afterwards
+// it is at to.
+func (n *Intake) proposeFollowed(size int, run, from, to uint64, db uint32, ops []sm.Op, done Settled) {
+	n.Propose(size, func(batch []byte) []byte { return sm.AppendFollowed(batch, run, from, to, db, ops) }, done)
+}
+
+// imports returns the specification of a command from a redis-server. It returns an error if the command does not exist here or writes nothing, or if its
+// database does not exist here.
+func (n *Intake) imports(c redisdir.Command) (*command.Spec, error) {
+	spec := n.Table.Lookup(c.Args[0])
+	if spec != nil && len(spec.Sub) > 0 && len(c.Args) > 1 {
+		spec = spec.Lookup(c.Args[1])
+	}
+	if spec == nil || spec.Write == nil || c.Args[0][0] == ' ' {
+		return spec, fmt.Errorf("the command %.40q does not exist here, or writes nothing", c.Args[0])
+	}
+	if c.DB < 0 || int64(c.DB) >= n.Conf.Int("databases") {
+		return spec, &keyspace.DatabaseError{Number: c.DB, Databases: n.Conf.Int("databases")}
+	}
+	return spec, nil
+}
+
+// underWay limits the total size of the requests that were proposed and are not settled yet.
+type underWay struct {
+	mu      sync.Mutex
+	settled sync.Cond // signaled when bytes decreases or err is set
+	bytes   int
+	err     error // the first error of a request
+}
+
+func (u *underWay) begin() { u.settled.L = &u.mu }
+
+// enter waits until there is room for a request of the given size, or until an earlier request has failed. It returns the error of that earlier request.
+func (u *underWay) enter(size int) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for u.bytes > importBytesMax && u.err == nil {
+		u.settled.Wait()
+	}
+	u.bytes += size
+	return u.err
+}
+
+// leave notes that a request is settled. It does not block.
+func (u *underWay) leave(size int, err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.bytes -= size
+	if u.err == nil {
+		u.err = err
+	}
+	u.settled.Signal()
+}
+
+// wait returns nil when all requests are applied and durable. If a request fails, it returns the first error without waiting for the others.
+func (u *underWay) wait() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for u.bytes > 0 && u.err == nil {
+		u.settled.Wait()
+	}
+	return u.err
+}

@@ -1,0 +1,222 @@
+package redisrepl
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Limits of a link.
+const (
+	bufferBytes = 1 << 20
+	dialMax     = 10 * time.Second
+	writeMax    = 10 * time.Second // for a few bytes
+	markBytes   = 40               // that end a copy of unknown length
+)
+
+// Source is a server to follow.
+type Source struct {
+	Address        string // host:port
+	User, Password string
+	TLS            *tls.Config   // nil: plain
+	Port           int           // at which the follower serves clients, for the server's INFO
+	Silence        time.Duration // after which the link counts as dead
+}
+
+// Place is a position in the replication stream of a server.
+type Place struct {
+	History string // the replication ID, 40 letters; empty means no place
+	Offset  uint64 // bytes of the stream up to the place
+}
+
+// Link is a connection to the server that is followed. One goroutine reads it; any may write.
+type Link struct {
+	*Stream
+	conn    net.Conn
+	silence time.Duration
+
+	writing sync.Mutex
+}
+
+// ErrRefused is the answer of a server that does not let itself be followed.
+type ErrRefused string
+
+func (e ErrRefused) Error() string { return "the server answers: " + string(e) }
+
+// Dial connects, authenticates and introduces itself as a replica. It gives up when ctx ends; so does everything that waits for the link.
+func Dial(ctx context.Context, from Source) (*Link, error) {
+	dialer := &net.Dialer{Timeout: dialMax}
+	var conn net.Conn
+	var err error
+	if from.TLS != nil {
+		conn, err = (&tls.Dialer{NetDialer: dialer, Config: from.TLS}).DialContext(ctx, "tcp", from.Address)
+	} else {
+		conn, err = dialer.DialContext(ctx, "tcp", from.Address)
+	}
+	if err != nil {
+		return nil, err
+	}
+	l := &Link{conn: conn, silence: from.Silence}
+	l.Stream = NewStream(patient{l}, 0, 0)
+	context.AfterFunc(ctx, l.Close)
+	if err := l.introduce(from); err != nil {
+		l.Close()
+		return nil, err
+	}
+	return l, nil
+}
+
+// patient gives up a read when nothing came for too long.
+type patient struct{ *Link }
+
+func (p patient) Read(b []byte) (int, error) {
+	if err := p.conn.SetReadDeadline(time.Now().Add(p.silence)); err != nil {
+		return 0, err
+	}
+	return p.conn.Read(b)
+}
+
+// Close ends the link.
+func (l *Link) Close() { l.conn.Close() }
+
+func (l *Link) introduce(from Source) error {
+	// A server that wants a password may say so already here.
+	if answer, err := l.ask("PING"); err != nil && !strings.HasPrefix(answer, "-NOAUTH") && !strings.HasPrefix(answer, "-NOPERM") {
+		return err
+	}
+	if from.Password != "" {
+		args := []string{"AUTH", from.Password}
+		if from.User != "" {
+			args = []string{"AUTH", from.User, from.Password}
+		}
+		if _, err := l.ask(args...); err != nil {
+			return err
+		}
+	}
+	if _, err := l.ask("REPLCONF", "listening-port", strconv.Itoa(from.Port)); err != nil {
+		return err
+	}
+	_, err := l.ask("REPLCONF", "capa", "eof", "capa", "psync2")
+	return err
+}
+
+// ask sends a command and returns the line that answers it. An error reply is an ErrRefused as well.
+func (l *Link) ask(args ...string) (string, error) {
+	if err := l.write(args...); err != nil {
+		return "", err
+	}
+	return l.answer()
+}
+
+func (l *Link) write(args ...string) error {
+	b := resp.AppendHeader(nil, '*', len(args))
+	for _, a := range args {
+		b = resp.BulkString(a).Append(b, resp.RESP2)
+	}
+	return l.send(b)
+}
+
+func (l *Link) send(b []byte) error {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	if err := l.conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
+		return err
+	}
+	_, err := l.conn.Write(b)
+	return err
+}
+
+// answer reads a line. Empty ones are signs of life of a server that is at work.
+func (l *Link) answer() (string, error) {
+	for {
+		line, err := l.in.ReadSlice('\n') // the buffer bounds it
+		if err != nil {
+			return "", err
+		}
+		text := strings.TrimSpace(string(line))
+		if strings.HasPrefix(text, "-") {
+			return text, ErrRefused(text[1:])
+		}
+		if text != "" {
+			return text, nil
+		}
+	}
+}
+
+// Sync asks for the stream behind a place. It returns the place where the stream goes on, which may have another replication ID. If the server no
+// longer has that part of the stream, or if from is no place, whole is true. Then Copy has to follow, and the stream goes on behind the copy.
+func (l *Link) Sync(from Place, db uint32) (at Place, whole bool, err error) {
+	history, next := "?", "-1"
+	if from.History != "" {
+		history, next = from.History, strconv.FormatUint(from.Offset+1, 10)
+	}
+	answer, err := l.ask("PSYNC", history, next)
+	if err != nil {
+		return at, false, err
+	}
+	words := strings.Fields(answer)
+	switch {
+	case words[0] == "+CONTINUE" && from.History != "":
+		if len(words) > 1 {
+			from.History = words[1]
+		}
+		l.at(from.Offset, db)
+		return from, false, nil
+	case words[0] == "+FULLRESYNC" && len(words) == 3:
+		offset, err := strconv.ParseUint(words[2], 10, 63)
+		if err == nil && len(words[1]) == markBytes {
+			return Place{words[1], offset}, true, nil
+		}
+	}
+	return at, false, fmt.Errorf("%w: %.100q answers PSYNC", errStream, answer)
+}
+
+// Copy reads the copy of all data that a server sends after Sync: see redisdir.ReadDump. It returns when it is whole, and the stream begins at that place.
+func (l *Link) Copy(at Place, progress func(redisdir.Report), emit func(redisdir.Command) error) (redisdir.Report, error) {
+	head, err := l.answer()
+	if err != nil {
+		return redisdir.Report{}, err
+	}
+	size, mark := uint64(0), ""
+	if after, ok := strings.CutPrefix(head, "$EOF:"); ok && len(after) == markBytes {
+		mark = after
+	} else if size, err = strconv.ParseUint(strings.TrimPrefix(head, "$"), 10, 63); err != nil || head[0] != '$' {
+		return redisdir.Report{}, fmt.Errorf("%w: %.100q is in front of the copy", errStream, head)
+	}
+	begins := l.read()
+	report, err := redisdir.ReadDump(l.in, progress, emit)
+	if err != nil {
+		return report, fmt.Errorf("at byte %d of the copy: %w", l.read()-begins, err)
+	}
+	if mark == "" && l.read()-begins != size {
+		return report, fmt.Errorf("%w: the copy has %d bytes, and was to have %d", errStream, l.read()-begins, size)
+	}
+	if mark != "" {
+		end := make([]byte, markBytes)
+		if _, err := io.ReadFull(l.in, end); err != nil {
+			return report, err
+		}
+		if string(end) != mark {
+			return report, fmt.Errorf("%w: the copy does not end where it should", errStream)
+		}
+	}
+	l.at(at.Offset, uint32(report.Selected))
+	return report, nil
+}
+
+// Alive tells the server that the copy is still being read.
+func (l *Link) Alive() error { return l.send([]byte("\n")) }
+
+// Acknowledge tells the server up to which place its data are safe here.
+func (l *Link) Acknowledge(place uint64) error {
+	return l.write("REPLCONF", "ACK", strconv.FormatUint(place, 10))
+}

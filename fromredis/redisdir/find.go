@@ -1,0 +1,142 @@
+// Package redisdir reads what redis-server left in its folder: an RDB file, or an append-only file in one piece or in several. It gives the content as
+// commands that make the same keys.
+package redisdir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/resp/words"
+)
+
+// Names say where redis-server keeps its data, as its directives do.
+type Names struct {
+	Dump       string // dbfilename
+	AppendOnly bool   // appendonly: the append-only file is read, if there is one
+	AppendFile string // appendfilename
+	AppendDir  string // appenddirname
+}
+
+// Source is the data to read.
+type Source struct {
+	Path  string // what a person would call it: the file, or the folder of the append-only file
+	parts []part
+
+	// What ReadKeys has read:
+	report    Report
+	functions []Command
+}
+
+// part is one file of a source.
+type part struct {
+	path string
+	from int64 // where the reading goes on, behind an RDB file that was read
+	last bool  // a command that was cut off at its end is no damage: redis-server was writing it
+	log  bool  // commands may follow the RDB file with which it begins. Behind any other RDB file redis-server ignores what follows
+}
+
+// manifestSuffix is behind appendfilename in the name of the file that lists the parts.
+const manifestSuffix = ".manifest"
+
+// Find looks for data of redis-server in a folder. source is nil if there are none. ignored lists files with data that a redis-server with these
+// directives would not read either.
+func Find(dir string, names Names) (source *Source, ignored []string, err error) {
+	folder := filepath.Join(dir, names.AppendDir)
+	manifest := filepath.Join(folder, names.AppendFile+manifestSuffix)
+	single, dump := filepath.Join(dir, names.AppendFile), filepath.Join(dir, names.Dump)
+	type candidate struct {
+		path string
+		open func() (*Source, error)
+	}
+	appendOnly := []candidate{
+		{manifest, func() (*Source, error) { return readManifest(folder, manifest) }},
+		{single, func() (*Source, error) {
+			return &Source{Path: single, parts: []part{{path: single, last: true, log: true}}}, nil
+		}},
+	}
+	all := append(appendOnly, candidate{dump, func() (*Source, error) { return One(dump), nil }})
+	for i, c := range all {
+		info, err := os.Stat(c.path)
+		if errors.Is(err, os.ErrNotExist) || err == nil && (info.IsDir() || info.Size() == 0) {
+			continue
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		if source != nil || i < len(appendOnly) && !names.AppendOnly {
+			ignored = append(ignored, c.path)
+			continue
+		}
+		if source, err = c.open(); err != nil {
+			return nil, nil, err
+		}
+	}
+	return source, ignored, nil
+}
+
+// One is a single file: an RDB file, or an append-only file, which may begin as an RDB file.
+func One(path string) *Source { return &Source{Path: path, parts: []part{{path: path, last: true}}} }
+
+// At returns the file of Redis at a path, or the folder in which Redis 7 and later keeps its append-only file.
+func At(path string) (*Source, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if info.IsDir() {
+		return Folder(path)
+	}
+	return One(path), nil
+}
+
+// Folder is the append-only file whose parts lie in a folder, as redis-server keeps it since 7.0.
+func Folder(path string) (*Source, error) {
+	manifests, err := filepath.Glob(filepath.Join(path, "*"+manifestSuffix))
+	if err != nil {
+		return nil, err
+	}
+	if len(manifests) != 1 {
+		return nil, fmt.Errorf("%s has %d files that end in %s, and should have one", path, len(manifests), manifestSuffix)
+	}
+	return readManifest(path, manifests[0])
+}
+
+// readManifest reads the list of the parts of an append-only file:
+//
+//	file appendonly.aof.1.base.rdb seq 1 type b     where it begins
+//	file appendonly.aof.1.incr.aof seq 1 type i     what came then; the last one was being written
+//	file appendonly.aof.0.incr.aof seq 0 type h     history, which is not read
+func readManifest(folder, manifest string) (*Source, error) {
+	text, err := os.ReadFile(manifest)
+	if err != nil {
+		return nil, err
+	}
+	s := &Source{Path: folder}
+	line := 0
+	for l := range strings.Lines(string(text)) {
+		line++
+		if l = strings.TrimSpace(l); l == "" || l[0] == '#' {
+			continue
+		}
+		pairs, ok := words.Append(nil, []byte(l)) // a name with a space is in quotes
+		facts := map[string]string{}
+		for i := 0; i+1 < len(pairs); i += 2 {
+			facts[string(pairs[i])] = string(pairs[i+1])
+		}
+		name, kind := facts["file"], facts["type"]
+		if !ok || name == "" || name != filepath.Base(name) || len(kind) != 1 || !strings.Contains("bih", kind) {
+			return nil, fmt.Errorf("%s, line %d: %q does not name a part of the append-only file", manifest, line, l)
+		}
+		if kind != "h" {
+			s.parts = append(s.parts, part{path: filepath.Join(folder, name), log: kind == "i"})
+		}
+	}
+	if len(s.parts) == 0 {
+		return nil, fmt.Errorf("%s names no part of the append-only file", manifest)
+	}
+	s.parts[len(s.parts)-1].last = true
+	return s, nil
+}

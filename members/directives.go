@@ -1,0 +1,217 @@
+package members
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// Directives of the whole cluster are in the log, and each node takes them over from there.
+
+// errNoState is returned where this node's state is needed and cannot be read.
+var errNoState = errors.New("the state of this node is not open")
+
+// IsShared tells whether a directive holds for the whole cluster.
+func IsShared(d *conf.Directive) bool { return d.Scope == conf.Cluster && d.Meaning == conf.Active }
+
+// ConfigRequest returns the request that puts directives of the whole cluster into the log.
+func ConfigRequest(pairs [][2]string) [][]byte {
+	args := [][]byte{[]byte(command.Configure)}
+	for _, p := range pairs {
+		args = append(args, []byte(p[0]), []byte(p[1]))
+	}
+	return args
+}
+
+// LoadDirectives brings this node's configuration and the log's together at a start: what was given to this process goes into the log, and the rest comes from there.
+func (g *Group) LoadDirectives() error {
+	logged := map[string]string{}
+	open := g.machine.AwaitRLock() // the leader may be sending a snapshot just now
+	if open {
+		for _, p := range g.machine.Space().Config() {
+			logged[p[0]] = p[1]
+		}
+	}
+	g.machine.RUnlock()
+	if !open {
+		return errNoState
+	}
+	var propose, adopt [][2]string
+	view, defaults := g.Conf.View(), conf.Default().View()
+	for _, d := range conf.Directives() {
+		if !IsShared(&d) {
+			continue
+		}
+		given := view.Canonical(d.Name)
+		value, known := logged[d.Name]
+		switch {
+		case given != defaults.Canonical(d.Name) && given != value:
+			propose = append(propose, [2]string{d.Name, given})
+		case known && value != given:
+			adopt = append(adopt, [2]string{d.Name, value})
+		}
+	}
+	if err := g.Conf.Adopt(adopt); err != nil {
+		return fmt.Errorf("directives kept in the log do not fit this version: %w", err)
+	}
+	if len(propose) > 0 {
+		if err := g.reachesData(); err != nil {
+			return err
+		}
+	}
+	if news := g.memoryNews(logged); len(news) > 0 {
+		g.Submit(ConfigRequest(news), nil) // the start does not wait for it
+	}
+	if len(propose) == 0 {
+		return nil
+	}
+	if err := g.Await(ConfigRequest(propose)...); err != nil {
+		return err
+	}
+	g.tellChanged(propose, logged)
+	return nil
+}
+
+// memoryNews returns what the log does not know yet of the members' memory: that of this node, and 0 for nodes that are no members any more. The member with the least memory
+// limits what one request may write.
+func (g *Group) memoryNews(logged map[string]string) (news [][2]string) {
+	own, has := keyspace.MemoryOf(g.replica.ID()), strconv.FormatInt(g.Memory, 10)
+	if logged[own] != has {
+		news = append(news, [2]string{own, has})
+	}
+	members := g.replica.Membership()
+	for _, name := range slices.Sorted(maps.Keys(logged)) {
+		node, ok := keyspace.MemoryNode(name)
+		if _, is := members.Role(node); ok && !is && name != own && logged[name] != "0" {
+			news = append(news, [2]string{name, "0"})
+		}
+	}
+	return news
+}
+
+// tellChanged warns of directives that this start has changed on all members. The first directives of a new cluster are no change.
+func (g *Group) tellChanged(changed [][2]string, before map[string]string) {
+	defaults := conf.Default().View()
+	for _, p := range changed {
+		was, known := before[p[0]]
+		if !known {
+			was = defaults.Canonical(p[0])
+		}
+		if known || g.revision() > 0 {
+			g.Log.Warn("This start changed a directive of the whole cluster. To keep values that CONFIG SET has set, start without this directive", "directive", p[0], "was", was, "is", p[1])
+		}
+	}
+}
+
+// reachesData refuses to lower the number of databases if one beyond the new number has keys, as Redis does.
+func (g *Group) reachesData() error {
+	defer g.machine.RUnlock()
+	if !g.machine.AwaitRLock() {
+		return errNoState
+	}
+	least, space := g.Conf.Int("databases"), g.machine.Space()
+	if least >= int64(space.Databases) {
+		return nil
+	}
+	for _, db := range space.Store.View().Databases() {
+		view := g.machine.View(db.Database, g.Clock.Estimate(), false)
+		if int64(db.Database) >= least && view.Len() > 0 {
+			return fmt.Errorf("Data file was created with a Redis server configured to handle more than %d databases: number %d has keys; start without databases to keep the cluster's %d",
+				least, db.Database, space.Databases)
+		}
+	}
+	return nil
+}
+
+// FollowDirectives takes over what another node has changed of the directives of the whole cluster.
+func (g *Group) FollowDirectives() {
+	var logged [][2]string
+	if g.machine.RLock() {
+		logged = g.machine.Space().Config()
+	}
+	g.machine.RUnlock()
+	view := g.Conf.View()
+	for _, p := range logged {
+		d, ok := view.Lookup(p[0])
+		if !ok || !IsShared(&d) || view.Canonical(p[0]) == p[1] {
+			continue
+		}
+		if err := g.Conf.Adopt([][2]string{p}); err != nil {
+			g.Log.Warn("a directive kept in the log does not fit this version", "err", err)
+		}
+	}
+}
+
+// yield takes over the cluster's limits of memory and Raft's timing, whatever this node was given. The same file or template starts the first member and one that joins years
+// later, when an operator has changed them.
+func (g *Group) yield(logged [][2]string) error {
+	view, defaults := g.Conf.View(), conf.Default().View()
+	var adopt [][2]string
+	for _, name := range []string{"maxmemory", "maxmemory-policy", "heartbeat-interval", "election-timeout"} {
+		value := defaults.Canonical(name)
+		for _, p := range logged {
+			if p[0] == name {
+				value = p[1]
+			}
+		}
+		given := view.Canonical(name)
+		if given == value {
+			continue
+		}
+		adopt = append(adopt, [2]string{name, value})
+		if given != defaults.Canonical(name) {
+			g.Log.Warn("This node was given another value than its cluster has. The cluster's value counts: CONFIG SET changes it for all members", "directive", name, "given", given, "cluster", value)
+		}
+	}
+	return g.Conf.Adopt(adopt)
+}
+
+// agree refuses directives of the whole cluster that were given to this node with other values than the cluster's. The error says which ones to give.
+func agree(view *conf.View, logged [][2]string) error {
+	values := map[string]string{}
+	for _, p := range logged {
+		values[p[0]] = p[1]
+	}
+	defaults := conf.Default().View()
+	var differ, use []string
+	mutable := true
+	for _, d := range conf.Directives() {
+		if !IsShared(&d) {
+			continue
+		}
+		given, standard := view.Canonical(d.Name), defaults.Canonical(d.Name)
+		value, ok := values[d.Name]
+		if !ok {
+			value = standard
+		}
+		if given != standard && given != value {
+			differ = append(differ, fmt.Sprintf("%s is %q here and %q in the cluster", d.Name, given, value))
+			use = append(use, "--"+d.Name+" "+shellWord(value))
+			mutable = mutable && d.Mutable
+		}
+	}
+	if len(differ) == 0 {
+		return nil
+	}
+	change := "CONFIG SET on any member"
+	if !mutable {
+		change = "a restart of any member with the other value"
+	}
+	return fmt.Errorf("cannot join: %s; start this node with %s, or without, since it takes over what the cluster has; %s changes it for all",
+		strings.Join(differ, ", "), strings.Join(use, " "), change)
+}
+
+// shellWord returns a value as it can be typed in a shell.
+func shellWord(value string) string {
+	if value == "" || strings.ContainsAny(value, " \"'\\$&|;<>()*?~#") {
+		return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	}
+	return value
+}

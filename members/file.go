@@ -1,0 +1,112 @@
+package members
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// The file MEMBERS in the data directory says where the members were when this node last heard of them. The log counts for more. The file is for a node whose log does not
+// reach that far yet, or whose members have moved. It is text:
+//
+//	redoubt-members 1
+//	cluster 1231432184092834
+//	seed 17290348120398412
+//	wants voter
+//	member 4034522170823409 127.0.0.1:17001 127.0.0.1:7001
+//	timing 50 500
+const membersFileFormat = 1
+
+type membersFile struct {
+	cluster uint64
+	seed    uint64
+	voter   bool
+	members []sm.Member
+	timing  Timing // in milliseconds; zero in files of the first versions, which skip that line
+}
+
+// readMembersFile returns nil if there is no such file.
+func readMembersFile(dir string) (*membersFile, error) {
+	path := filepath.Join(dir, datadir.Members)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	damaged := fmt.Errorf("%s is damaged; remove it and start with --join", path)
+	in := bufio.NewReader(bytes.NewReader(b))
+	var f membersFile
+	var format int
+	var wants string
+	if _, err := fmt.Fscanf(in, "redoubt-members %d\n", &format); err != nil {
+		return nil, damaged
+	}
+	if format > membersFileFormat {
+		return nil, fmt.Errorf("%s was written by a newer version; start that version instead", path)
+	}
+	if _, err := fmt.Fscanf(in, "cluster %d\nseed %d\nwants %s\n", &f.cluster, &f.seed, &wants); err != nil {
+		return nil, damaged
+	}
+	f.voter = wants != youLearner
+	for {
+		var m sm.Member
+		line, err := in.ReadString('\n')
+		if err != nil {
+			return &f, nil
+		}
+		if _, err := fmt.Sscanf(line, "member %d %s %s\n", &m.Node, &m.Raft, &m.Client); err != nil {
+			var heartbeat, election int64
+			if n, _ := fmt.Sscanf(line, "timing %d %d\n", &heartbeat, &election); n == 2 {
+				f.timing = Timing{time.Duration(heartbeat) * time.Millisecond, time.Duration(election) * time.Millisecond}
+			}
+			return &f, nil
+		}
+		f.members = append(f.members, m)
+	}
+}
+
+func (f *membersFile) write(dir string) error {
+	wants := youVoter
+	if !f.voter {
+		wants = youLearner
+	}
+	text := fmt.Appendf(nil, "redoubt-members %d\ncluster %d\nseed %d\nwants %s\n", membersFileFormat, f.cluster, f.seed, wants)
+	for _, m := range f.members {
+		if m.Raft != "" && m.Client != "" {
+			text = fmt.Appendf(text, "member %d %s %s\n", m.Node, m.Raft, m.Client)
+		}
+	}
+	if f.timing.Heartbeat > 0 {
+		text = fmt.Appendf(text, "timing %d %d\n", f.timing.Heartbeat.Milliseconds(), f.timing.Election.Milliseconds())
+	}
+	return datadir.WriteWhole(filepath.Join(dir, datadir.Members), text)
+}
+
+// writeFile keeps MEMBERS up to date once there is more than one member.
+func (g *Group) writeFile() {
+	list := g.machine.Members()
+	now := timingOf(g.Conf.View())
+	if len(list) < 2 || slices.Equal(list, g.written.members) && now == g.written.timing {
+		return
+	}
+	seed, ok := g.machine.Seed()
+	if !ok {
+		return
+	}
+	f := membersFile{cluster: g.replica.Cluster(), seed: seed, voter: g.Origin.Voter, members: list, timing: now}
+	if err := f.write(g.Dir); err != nil {
+		g.Log.Warn("The file MEMBERS, with the addresses of the members, was not written", "err", err)
+		return
+	}
+	g.written = f
+}

@@ -1,0 +1,51 @@
+package members
+
+import (
+	"io"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// TestForming judges what the nodes of initial-cluster say.
+func TestForming(t *testing.T) {
+	says := func(run string, addresses ...string) *Hello {
+		f := forming{own: addresses[0], run: run, there: addresses[1:]}
+		return f.hello()
+	}
+	for _, c := range []struct {
+		name    string
+		answers []*Hello // of the others; nil does not answer
+		self    bool
+		missing string
+		first   bool
+	}{
+		{"all agree", []*Hello{says("2", "b:1", "c:1", "a:1"), says("3", "c:1", "a:1", "b:1")}, true, "", true},
+		{"another is the least", []*Hello{says("2", "A:1", "c:1", "a:1"), says("3", "c:1", "a:1", "A:1")}, true, "", false},
+		{"one is named twice", []*Hello{says("2", "b:1", "a:1"), says("2", "b:1", "a:1")}, true, "", true},
+		{"one is away", []*Hello{says("2", "b:1", "a:1"), nil}, true, "x1", true},
+		{"one has not asked yet", []*Hello{{State: stateForming, Run: "2"}}, true, "x0", true},
+		{"one waits for another", []*Hello{says("2", "b:1", "a:1", "d:1")}, true, "agreement: b:1 has found a:1 b:1 d:1, and this node a:1 b:1", true},
+		{"this node is not in the list", []*Hello{says("2", "b:1", "a:1")}, false, "this node, which others reach at a:1, in its own list", true},
+		{"found by its answer", []*Hello{says("1", "a:1")}, false, "", true},
+		{"of the first version", []*Hello{{State: stateForming}}, true, "", false},
+	} {
+		f := forming{own: "a:1", run: "1", self: c.self}
+		for i, h := range c.answers {
+			var err error
+			if h == nil {
+				err = io.EOF
+			}
+			if err := f.hear("x"+strconv.Itoa(i), h, err); err != nil {
+				t.Errorf("%s: %v", c.name, err)
+			}
+		}
+		if got, first := f.missing(), f.first([]string{"x0"}, func(string) bool { return false }); got != c.missing || first != c.first {
+			t.Errorf("%s: missing %q, forms the cluster: %v; want %q, %v", c.name, got, first, c.missing, c.first)
+		}
+	}
+	f := forming{own: "a:1", run: "1"}
+	if err := f.hear("x", says("2", "a:1"), nil); err == nil || !strings.Contains(err.Error(), "cluster-announce-ip") {
+		t.Errorf("two nodes have one address: %v", err)
+	}
+}

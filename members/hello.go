@@ -1,0 +1,270 @@
+package members
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/members/alarm"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// helloFormat is the first word of an answer to RAFT HELLO, with the version of what follows.
+const helloFormat = "redoubt-hello-1"
+
+// States of a node that answers RAFT HELLO.
+const (
+	stateForming = "forming" // waits for the others of initial-cluster, and has no data
+	stateMember  = "member"
+	stateJoining = "joining" // belongs to a cluster, and is not a member of it yet
+)
+
+// Roles of the asking node, as the answering one knows them.
+const (
+	youUnknown = "unknown"
+	youVoter   = "voter"
+	youLearner = "learner"
+	youRemoved = "removed"
+)
+
+// Hello is the answer to RAFT HELLO. It also serves nodes that cannot hear of anything through Raft, since they are about to join or have a new address.
+type Hello struct {
+	State         string
+	Loading       bool   // the start still goes on
+	You           string // the asking node's role, as this one knows it
+	Run           string // of the process; "" of the first versions
+	Cluster       uint64
+	Node          uint64
+	Seed          uint64 // of the order of SCAN; valid with a state
+	Applied       uint64 // index of the log
+	Revision      uint64
+	Leader        uint64           // 0: not known
+	Estimate      int64            // of log time
+	Live          bool             // Estimate goes on from the log time of a group at work
+	Wall          int64            // the node's wall clock, in milliseconds
+	Semantics     uint64           // the newest version that the node knows
+	SemanticsUsed uint64           // the cluster's, as far as the node has applied
+	Disk          int64            // microseconds that saving a batch took lately; 0: not known
+	Hashes        []mvcc.Milestone // the newest, for compare
+	Members       []Member
+	Directives    [][2]string   // of the whole cluster
+	Faults        []alarm.Alarm // the node's own
+	Followed      uint64        // one more than the main revision to which compaction may go for clients that follow the log of changes there; 0: any
+	Plain         int           // the port for clients without TLS, if members use another one; 0: there is none, or the node's version does not say
+}
+
+// KnowsCluster tells whether another node can join by this answer. A node that is still starting may have been given directives of the whole
+// cluster that are not in its log yet.
+func (h *Hello) KnowsCluster() bool { return h.State == stateMember && !h.Loading }
+
+// Member is a member of the group: its role by Raft, and its addresses by the log.
+type Member struct {
+	sm.Member
+	Role replica.Role
+}
+
+// RoleName returns a role as commands show it.
+func RoleName(role replica.Role) string {
+	if role == replica.Learner {
+		return youLearner
+	}
+	return youVoter
+}
+
+// introduction is sent by a node with RAFT HELLO.
+type introduction struct {
+	cluster, node uint64
+	raft, client  string
+	run           string // of this process
+	member        uint64 // that is expected to answer; 0: any
+}
+
+func (i introduction) args() []string {
+	return []string{"RAFT", "HELLO", strconv.FormatUint(i.cluster, 10), strconv.FormatUint(i.node, 10), i.raft, i.client, i.run, strconv.FormatUint(i.member, 10)}
+}
+
+// parseIntroduction reads the arguments behind RAFT HELLO. The first versions sent four.
+func parseIntroduction(args [][]byte) (i introduction, fault resp.Value) {
+	var errs [2]error
+	i.cluster, errs[0] = strconv.ParseUint(string(args[0]), 10, 63)
+	i.node, errs[1] = strconv.ParseUint(string(args[1]), 10, 63)
+	i.raft, i.client = string(args[2]), string(args[3])
+	if len(args) > 4 {
+		i.run = string(args[4])
+	}
+	if len(args) > 5 {
+		i.member, _ = strconv.ParseUint(string(args[5]), 10, 64)
+	}
+	switch {
+	case errors.Join(errs[:]...) != nil:
+		return i, resp.Error("ERR value is not an integer or out of range")
+	case !isWord(i.raft) || !isWord(i.client):
+		return i, resp.Error("ERR syntax error")
+	}
+	return i, resp.None
+}
+
+// isWord tells whether a text has no spaces, line breaks and other control characters.
+func isWord(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
+}
+
+// Value returns the answer as it is sent: names and values in turn.
+func (h *Hello) Value() resp.Value {
+	text := resp.BulkString
+	number := func(n uint64) resp.Value { return text(strconv.FormatUint(n, 10)) }
+	truth := func(is bool) resp.Value {
+		if is {
+			return number(1)
+		}
+		return number(0)
+	}
+	members := make([]resp.Value, len(h.Members))
+	for i, m := range h.Members {
+		members[i] = resp.Array(number(m.Node), text(RoleName(m.Role)), text(m.Raft), text(m.Client), text(m.Name))
+	}
+	var hashes, directives, faults []resp.Value
+	for _, m := range h.Hashes {
+		hashes = append(hashes, number(m.Revision), number(m.Chain))
+	}
+	for _, d := range h.Directives {
+		directives = append(directives, text(d[0]), text(d[1]))
+	}
+	for _, a := range h.Faults {
+		faults = append(faults, text(a.Name), text(a.Reason))
+	}
+	return resp.Array(
+		text("format"), text(helloFormat),
+		text("state"), text(h.State),
+		text("loading"), truth(h.Loading),
+		text("you"), text(h.You),
+		text("run"), text(h.Run),
+		text("cluster"), number(h.Cluster),
+		text("node"), number(h.Node),
+		text("seed"), number(h.Seed),
+		text("applied"), number(h.Applied),
+		text("revision"), number(h.Revision),
+		text("leader"), number(h.Leader),
+		text("estimate"), number(uint64(h.Estimate)),
+		text("live"), truth(h.Live),
+		text("wall"), number(uint64(h.Wall)),
+		text("disk"), number(uint64(h.Disk)),
+		text("semantics"), number(h.Semantics),
+		text("semantics-used"), number(h.SemanticsUsed),
+		text("hashes"), resp.Array(hashes...),
+		text("members"), resp.Array(members...),
+		text("directives"), resp.Array(directives...),
+		text("alarms"), resp.Array(faults...),
+		text("plain"), number(uint64(h.Plain)),
+		text("followed"), number(h.Followed),
+	)
+}
+
+var errNotRedoubt = errors.New("what answers there is not a redoubt of a version that can be joined")
+
+// parseHello reads an answer. It skips names that it does not know, which are of later versions.
+func parseHello(r client.Reply) (*Hello, error) {
+	fields := map[string]client.Reply{}
+	for i := 0; i+1 < len(r.List); i += 2 {
+		fields[r.List[i].Text] = r.List[i+1]
+	}
+	if fields["format"].Text != helloFormat {
+		return nil, errNotRedoubt
+	}
+	var bad error
+	number := func(text string) uint64 {
+		n, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			bad = errNotRedoubt
+		}
+		return n
+	}
+	field := func(name string) uint64 { return number(fields[name].Text) }
+	h := &Hello{
+		State: fields["state"].Text, Loading: fields["loading"].Text == "1", You: fields["you"].Text, Run: fields["run"].Text, Cluster: field("cluster"), Node: field("node"), Seed: field("seed"),
+		Applied: field("applied"), Revision: field("revision"), Leader: field("leader"), Estimate: int64(field("estimate")), Live: field("live") == 1, Wall: int64(field("wall")),
+		Disk: int64(field("disk")), Semantics: field("semantics"), SemanticsUsed: field("semantics-used"),
+		Directives: pairs(fields["directives"]),
+	}
+	for _, p := range pairs(fields["hashes"]) {
+		h.Hashes = append(h.Hashes, mvcc.Milestone{Revision: number(p[0]), Chain: number(p[1])})
+	}
+	for _, m := range fields["members"].List {
+		if len(m.List) < 5 {
+			return nil, errNotRedoubt
+		}
+		member := Member{Member: sm.Member{Node: number(m.List[0].Text), Raft: m.List[2].Text, Client: m.List[3].Text, Name: m.List[4].Text}, Role: replica.Voter}
+		if m.List[1].Text == youLearner {
+			member.Role = replica.Learner
+		}
+		h.Members = append(h.Members, member)
+	}
+	// The first versions do not send the rest.
+	for _, p := range pairs(fields["alarms"]) {
+		h.Faults = append(h.Faults, alarm.Alarm{Name: p[0], Reason: p[1]})
+	}
+	h.Plain, _ = strconv.Atoi(fields["plain"].Text)
+	h.Followed, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
+	return h, bad
+}
+
+// pairs reads an array of names and values in turn.
+func pairs(r client.Reply) (list [][2]string) {
+	for i := 0; i+1 < len(r.List); i += 2 {
+		list = append(list, [2]string{r.List[i].Text, r.List[i+1].Text})
+	}
+	return list
+}
+
+// Answer is the reply to RAFT HELLO. args are those behind these words: a node that belongs to a cluster introduces itself.
+func (g *Group) Answer(args [][]byte) resp.Value {
+	var asker uint64
+	if len(args) >= 4 {
+		i, fault := parseIntroduction(args)
+		switch {
+		case !fault.IsNone():
+			return fault
+		case i.cluster == g.replica.Cluster():
+			asker = i.node
+			g.meet(i)
+		case i.member != 0:
+			g.claim(i.client)
+		}
+	}
+	return g.hello(asker).Value()
+}
+
+// hello is this node's answer to the node asker; 0 is a node that did not say which one it is.
+func (g *Group) hello(asker uint64) *Hello {
+	membership := g.replica.Membership()
+	h := &Hello{
+		State: stateMember, Loading: g.Loading(), You: youUnknown, Run: g.Run, Cluster: g.replica.Cluster(), Node: g.replica.ID(),
+		Applied: g.replica.Applied(), Estimate: g.Clock.Estimate(), Live: g.Clock.live.Load(), Wall: g.Clock.Wall().UnixMilli(),
+		Disk: g.replica.DiskTime().Microseconds(), Semantics: g.Semantics, SemanticsUsed: g.machine.Semantics(),
+		Members: g.members(&membership), Faults: g.Faults(), Plain: g.PlainPort(), Followed: g.Followed(),
+	}
+	if l := g.replica.Leader(); l.Known {
+		h.Leader = l.ID
+	}
+	if _, ok := membership.Role(h.Node); !ok {
+		h.State = stateJoining
+	}
+	h.Seed, _ = g.machine.Seed()
+	if role, ok := membership.Role(asker); ok {
+		h.You = RoleName(role)
+	} else if slices.Contains(membership.Removed, asker) {
+		h.You = youRemoved
+	}
+	defer g.machine.RUnlock()
+	if g.machine.RLock() {
+		space := g.machine.Space()
+		h.Directives, h.Revision, h.Hashes = space.Config(), space.Store.Revision(), space.Store.Milestones(milestonesTold)
+	}
+	return h
+}

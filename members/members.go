@@ -1,0 +1,183 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/sm"
+	"golang.org/x/sys/unix"
+)
+
+// A learner is made a voter when it is behind by less than this part of the log, as with etcd.
+const (
+	promoteShare = 10
+	promoteWait  = 2 * time.Second // for news of it
+)
+
+// ErrNoQuorum is returned if the log did not take a request. It may be applied all the same.
+var ErrNoQuorum = errors.New("cluster: the log did not take the request")
+
+// Members returns the members in order of their ids.
+func (g *Group) Members() []Member {
+	membership := g.replica.Membership()
+	return g.members(&membership)
+}
+
+func (g *Group) members(membership *replica.Membership) (list []Member) {
+	where := map[uint64]sm.Member{}
+	for _, m := range g.machine.Members() {
+		where[m.Node] = m
+	}
+	own := g.Self()
+	where[own.Node] = own
+	add := func(nodes []uint64, role replica.Role) {
+		for _, node := range nodes {
+			m := where[node]
+			m.Node = node
+			list = append(list, Member{m, role})
+		}
+	}
+	add(membership.Voters, replica.Voter)
+	add(membership.Learners, replica.Learner)
+	slices.SortFunc(list, func(a, b Member) int { return cmp.Compare(a.Node, b.Node) })
+	return list
+}
+
+// Lookup finds a node by its client address, its name or its id. By id it also finds nodes that were removed or are unknown. Of several nodes at one address it finds the
+// member, since the log may still name one that was removed.
+func (g *Group) Lookup(name string) (node uint64, ok bool) {
+	for _, m := range g.Members() {
+		if name == m.Client || m.Name != "" && name == m.Name {
+			return m.Node, true
+		}
+	}
+	node, err := strconv.ParseUint(name, 16, 64)
+	return node, err == nil && node != 0
+}
+
+// Add makes a node a learner. If a member was reached at the same address and is there no more, it has lost its disk or its place, and is removed first.
+func (g *Group) Add(m sm.Member) error {
+	if err := checkMember(m); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*ChangeMax)
+	defer cancel()
+	if slices.Contains(g.replica.Membership().Removed, m.Node) {
+		return replica.ErrRemoved
+	}
+	for _, old := range g.Members() {
+		if old.Node == m.Node || old.Raft != m.Raft && old.Client != m.Client {
+			continue
+		}
+		if err := g.hasLeft(old.Member); err != nil {
+			return err
+		}
+		g.Log.Warn("Removing a member, since a new one has its address", "member", FormatID(old.Node), "new", FormatID(m.Node), "address", m.Client)
+		if err := g.Remove(ctx, old.Node); err != nil {
+			return err
+		}
+	}
+	if err := g.Await(memberRequest(m)...); err != nil {
+		return fmt.Errorf("%w: %w", ErrNoQuorum, err)
+	}
+	return g.replica.AddLearner(ctx, m.Node)
+}
+
+func checkMember(m sm.Member) error {
+	if strings.ContainsFunc(m.Name, unicode.IsControl) {
+		return errors.New("a node's name has no line breaks or other control characters")
+	}
+	return cmp.Or(checkAddresses("raft-address", []string{m.Raft}, 1), checkAddresses("client-address", []string{m.Client}, 0))
+}
+
+// memberRequest puts a member's addresses into the log. A member without addresses is forgotten.
+func memberRequest(m sm.Member) [][]byte {
+	request := [][]byte{[]byte(sm.MemberCommand), strconv.AppendUint(nil, m.Node, 10)}
+	if m.Raft == "" {
+		return request
+	}
+	return append(request, []byte(m.Raft), []byte(m.Client), []byte(m.Name))
+}
+
+// hasLeft returns an error unless a member is surely gone from its address: nobody listens there, or another node does, and the member was not heard of lately, as it may have
+// moved. A member that answers with an error, or too late, may be busy, full or paused, or have another password. It must not be removed, since that is for ever.
+func (g *Group) hasLeft(old sm.Member) error {
+	h, err := g.askHello(g.Key(), old.Client)
+	if old.Node == g.replica.ID() || err == nil && h.Node == old.Node || err != nil && !errors.Is(err, unix.ECONNREFUSED) {
+		return fmt.Errorf("member %s is reached at that address: give the new node another port, or set cluster-announce-ip and raft-bind; if that member is gone for good, RAFT REMOVE it",
+			FormatID(old.Node))
+	}
+	if _, there := g.said(old.Node); there {
+		return fmt.Errorf("member %s, which has that address, was there a moment ago: ask again in some seconds if it is gone", FormatID(old.Node))
+	}
+	return nil
+}
+
+// Remove takes a member out for ever.
+func (g *Group) Remove(ctx context.Context, node uint64) error {
+	if err := g.replica.Remove(ctx, node); err != nil {
+		return err
+	}
+	forget := memberRequest(sm.Member{Node: node})
+	if node == g.replica.ID() { // which proposes nothing any more
+		g.Submit(forget, nil)
+	} else if err := g.Await(forget...); err != nil {
+		g.Log.Warn("A member was removed, and the log still has its address", "member", FormatID(node), "err", err)
+	}
+	g.Submit(ConfigRequest([][2]string{{keyspace.MemoryOf(node), "0"}}), nil)
+	return nil
+}
+
+// Promote makes a learner a voter. It refuses a node that does not answer or is far behind: the node would count for the quorum all the same, and a group of one could not write
+// any more.
+func (g *Group) Promote(ctx context.Context, node uint64) error {
+	if err := g.awaitCaughtUp(node); err != nil {
+		return err
+	}
+	return g.replica.Promote(ctx, node)
+}
+
+func (g *Group) awaitCaughtUp(node uint64) error {
+	membership := g.replica.Membership()
+	if role, _ := membership.Role(node); role != replica.Learner || node == g.replica.ID() {
+		return nil
+	}
+	deadline := time.Now().Add(promoteWait) // news may be a second old
+	for {
+		h, there := g.News(node)
+		own := g.replica.Applied()
+		switch late := time.Now().After(deadline); {
+		case there && h.Applied >= own/promoteShare*(promoteShare-1):
+			return nil
+		case late && there:
+			return fmt.Errorf("that node has applied %d of %d entries: wait until it has caught up", h.Applied, own)
+		case late:
+			return errors.New("that node does not answer, and a voter that is not there counts for the quorum: start it first")
+		}
+		g.Look()
+		time.Sleep(roundEverySoon)
+	}
+}
+
+// VotersWithout counts the voters other than a node, and how many of them answer.
+func (g *Group) VotersWithout(node uint64) (there, voters int) {
+	for _, voter := range g.replica.Membership().Voters {
+		if voter == node {
+			continue
+		}
+		voters++
+		if _, ok := g.News(voter); ok || voter == g.replica.ID() {
+			there++
+		}
+	}
+	return there, voters
+}

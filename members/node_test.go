@@ -1,0 +1,231 @@
+package members
+
+import (
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/members/alarm"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/process"
+)
+
+const patience = 30 * time.Second
+
+// node is a member without clients: a state, Raft, and a port that answers other members.
+type node struct {
+	*Group
+	batcher *replica.Batcher[*sm.Local]
+	opened  chan struct{} // closed when replica and batcher are there
+	port    *antechamber
+}
+
+// place is where a node is started, perhaps several times.
+type place struct {
+	dir  string
+	port int
+}
+
+func newPlace(t *testing.T) place {
+	t.Helper()
+	port, err := process.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return place{t.TempDir(), port}
+}
+
+func (p place) addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p.port)) }
+
+// open starts a node, and returns when the log takes its requests.
+func (p place) open(t *testing.T, options ...string) *node {
+	t.Helper()
+	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(p.port), "--dir", p.dir}, options...), strings.NewReader(""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &node{opened: make(chan struct{})}
+	n.Group = New(Options{
+		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), Dir: p.dir, Run: strconv.FormatUint(rand.Uint64(), 16), Semantics: sm.NewestSemantics,
+		Submit: n.submit, Await: n.await,
+		Ready: func() bool {
+			select {
+			case <-n.batcher.Ready():
+				return true
+			default:
+				return false
+			}
+		},
+		Loading:  func() bool { return false },
+		Key:      func() string { return "" },
+		Admits:   func([][]byte) bool { return true },
+		Faults:   func() []alarm.Alarm { return nil },
+		Followed: func() uint64 { return 0 },
+		Asked:    func() {},
+		Listen: func() ([]net.Listener, error) {
+			l, err := net.Listen("tcp", p.addr())
+			return []net.Listener{l}, err
+		},
+	})
+	if err := n.Find(); err != nil {
+		t.Fatal(err)
+	}
+	machine := sm.New(sm.Options{
+		Table: command.NewTable(command.Families()...),
+		Store: mvcc.Options{MemTableBytes: 256 << 10, CacheBytes: 1 << 20, Seed: n.Origin.Seed, Anew: n.Origin.Fresh},
+		Members: func(list []sm.Member) {
+			n.Place(list)
+			n.Look()
+		},
+		Local: func(id, incarnation, number uint64) (local *sm.Local) {
+			if b := n.mine(id); b != nil {
+				local, _ = b.InFlight(incarnation, number)
+			}
+			return local
+		},
+		Applied: func(id, _, number uint64) {
+			if b := n.mine(id); b != nil {
+				b.Applied(number)
+			}
+		},
+		Incarnated: func(id, nonce, incarnation uint64) {
+			if b := n.mine(id); b != nil {
+				b.Incarnated(nonce, incarnation)
+			}
+		},
+	})
+	heartbeat, election := n.Origin.Timing.Ticks()
+	rep, err := replica.Open(replica.Options{
+		Tick: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, Dir: filepath.Join(p.dir, "raft"), MachineDir: filepath.Join(p.dir, "data"),
+		Address: n.Own.Raft, Listen: n.Own.Listen, Join: n.Origin.Cluster, Addresses: n.Origin.Known, OnMembers: n.Look, Machine: applier{machine, n}, Logger: n.Log,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.Local]{
+		Seal:      func(dst []byte, h replica.Header, body []byte) []byte { return sm.SealBatch(dst, sm.Header(h), body) },
+		Incarnate: func(id, nonce uint64) []byte { return sm.AppendIncarnate(nil, id, nonce) },
+		Now:       n.Clock.Estimate,
+		Seed:      rand.Uint64,
+		NewLocal:  func() *sm.Local { return &sm.Local{} },
+		Settled:   settled,
+	})
+	n.Start(rep, machine)
+	close(n.opened)
+	if n.port, err = n.openAntechamber(n.answer); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.close)
+	select {
+	case <-n.batcher.Ready():
+	case <-time.After(patience):
+		t.Fatalf("the node at %s is no member", p.addr())
+	}
+	return n
+}
+
+// close ends the node. It may be called again.
+func (n *node) close() {
+	if n.port != nil {
+		n.port.close()
+		n.Stop()
+		n.batcher.Close()
+		n.replica.Close()
+		n.port = nil
+	}
+}
+
+// answer serves other members.
+func (n *node) answer(args [][]byte) resp.Value {
+	switch {
+	case isRaft(args, "HELLO"):
+		return n.Answer(args[2:])
+	case isRaft(args, "ADD"):
+		id, _ := strconv.ParseUint(string(args[2]), 16, 64)
+		if err := n.Add(sm.Member{Node: id, Raft: string(args[3]), Client: string(args[4])}); err != nil {
+			return resp.Error("ERR " + err.Error())
+		}
+		return resp.OK()
+	}
+	return resp.Error("ERR unknown command")
+}
+
+// mine returns the batcher if a batch is this node's.
+func (n *node) mine(id uint64) *replica.Batcher[*sm.Local] {
+	select {
+	case <-n.opened:
+		if id == n.replica.ID() {
+			return n.batcher
+		}
+	default:
+	}
+	return nil
+}
+
+type done func(reply []byte, failed bool)
+
+func (n *node) submit(request [][]byte, then func(reply []byte, failed bool)) {
+	if then == nil {
+		then = func([]byte, bool) {}
+	}
+	batch := n.batcher.OpenFor(sm.RequestSize(request))
+	batch.Body = sm.AppendCommand(batch.Body, 0, request)
+	batch.Requests++
+	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Owner: done(then), Proto: resp.RESP2})
+	n.batcher.Done()
+}
+
+func (n *node) await(request ...[]byte) error {
+	result := make(chan error, 1)
+	n.submit(request, func(_ []byte, failed bool) {
+		if failed {
+			result <- io.ErrClosedPipe
+		}
+		result <- nil
+	})
+	return <-result
+}
+
+func settled(b *replica.Batch[*sm.Local], err error) {
+	from := 0
+	for _, op := range b.Local.Ops {
+		var reply []byte
+		if err == nil {
+			reply = b.Local.Out[from:op.End]
+			from = op.End
+		}
+		op.Owner.(done)(reply, err != nil)
+	}
+}
+
+// applier gives the state machine the shape that replica drives.
+type applier struct {
+	*sm.Machine
+	n *node
+}
+
+// Prepare pins the state for a snapshot.
+func (a applier) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }
+
+// Recover loads a snapshot, which may have applied batches of this node.
+func (a applier) Recover(r io.Reader, stop <-chan struct{}) error {
+	err := a.Machine.Recover(r, stop)
+	if err == nil {
+		if b := a.n.mine(a.n.replica.ID()); b != nil {
+			receipt := a.Receipt(a.n.replica.ID())
+			b.Recovered(receipt.Incarnation, receipt.Number)
+		}
+	}
+	return err
+}

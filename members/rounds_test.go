@@ -1,0 +1,45 @@
+package members
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/internal/client"
+)
+
+func TestComplaints(t *testing.T) {
+	var c complaints
+	a, b := errors.New("a"), errors.New("b")
+	for i, step := range []struct {
+		about string
+		err   error
+		isNew bool
+	}{{"x", nil, false}, {"x", a, true}, {"x", a, false}, {"y", a, true}, {"x", b, true}, {"x", a, true}, {"x", nil, false}, {"x", a, true}} {
+		if got := c.isNew(step.about, step.err); got != step.isNew {
+			t.Errorf("step %d: isNew(%s, %v) = %v", i, step.about, step.err, got)
+		}
+	}
+}
+
+// TestRefusalIsTold: a node that members do not let in says so, and does not repeat it each second.
+func TestRefusalIsTold(t *testing.T) {
+	var log strings.Builder
+	g := New(Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	for _, reply := range []string{"NOAUTH Authentication required.", "WRONGPASS invalid username-password pair"} {
+		log.Reset()
+		for range 2 {
+			g.tellRefusal("a:1", fmt.Errorf("a:1: %w", client.Refusal(reply)))
+		}
+		if said := log.String(); strings.Count(said, reply) != 1 || !strings.Contains(said, "set masterauth") {
+			t.Errorf("of two times %s the log says\n%s", reply, said)
+		}
+	}
+	log.Reset()
+	if g.tellRefusal("b:1", io.EOF); log.Len() > 0 {
+		t.Errorf("of a member that is not there the log says\n%s", log.String())
+	}
+}

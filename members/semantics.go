@@ -1,0 +1,52 @@
+package members
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// RaiseSemantics raises the semantics version of the cluster when all members know a later one: see sm.Machine.Semantics. A member that was not heard of lately may be of any
+// version, so the cluster waits for it.
+func (g *Group) RaiseSemantics() {
+	if !g.Leads() {
+		return
+	}
+	all := g.machine.KnownSemantics()
+	for _, m := range g.Members() {
+		if m.Node == g.replica.ID() {
+			continue
+		}
+		h, ok := g.News(m.Node)
+		if !ok {
+			return
+		}
+		all = min(all, h.Semantics)
+	}
+	if all > g.machine.Semantics() {
+		g.Log.Info("All members know a later semantics version: it is in force from now on", "version", all)
+		g.Submit(semanticsRequest(all), nil)
+	}
+}
+
+// BeNewest raises the semantics version of a node that is alone to that of its program, before the node serves clients. If that
+// fails, RaiseSemantics does it later.
+func (g *Group) BeNewest() {
+	m, known := g.replica.Membership(), g.machine.KnownSemantics()
+	if len(m.Voters)+len(m.Learners) == 1 && known > g.machine.Semantics() {
+		_ = g.Await(semanticsRequest(known)...)
+	}
+}
+
+func semanticsRequest(version uint64) [][]byte {
+	return [][]byte{[]byte(sm.SemanticsCommand), strconv.AppendUint(nil, version, 10)}
+}
+
+// follows refuses to join a cluster that has come to a semantics version which this program does not know.
+func (g *Group) follows(h *Hello) error {
+	if h.SemanticsUsed > g.Semantics {
+		return fmt.Errorf("cannot join: the cluster is at semantics version %d, and this program knows %d; start a newer one", h.SemanticsUsed, g.Semantics)
+	}
+	return nil
+}

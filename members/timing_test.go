@@ -1,0 +1,60 @@
+package members
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+func TestTiming(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		options             string
+		last                Timing
+		heartbeat, election uint64 // in ticks
+	}{
+		{"", Timing{}, 5, 50},
+		{"", Timing{100 * ms, 1000 * ms}, 10, 100},
+		{"--heartbeat-interval 200 --election-timeout 2000", Timing{100 * ms, 1000 * ms}, 20, 200},
+		{"--election-timeout 3000", Timing{100 * ms, 1000 * ms}, 10, 300},
+		{"--heartbeat-interval 400", Timing{}, 40, 200}, // not less than five heartbeats
+	} {
+		set, _, err := conf.Load(strings.Fields(c.options), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if heartbeat, election := startTiming(set.View(), c.last).Ticks(); heartbeat != c.heartbeat || election != c.election {
+			t.Errorf("%q behind %v: %d and %d ticks, want %d and %d", c.options, c.last, heartbeat, election, c.heartbeat, c.election)
+		}
+	}
+}
+
+// TestSlowLink: a round trip that is too long for the election time-out raises an alarm, which names values that would fit. A
+// single late answer raises none.
+func TestSlowLink(t *testing.T) {
+	standard := timingOf(conf.Default().View())
+	far, near := trips{}, trips{}
+	for i := range 50 {
+		if typical := far.Trip(); i < tripsLeast && typical != 0 {
+			t.Errorf("after %d round trips %s is typical", i, typical)
+		}
+		far = far.and(120 * time.Millisecond)
+		took := time.Millisecond
+		if i%10 == 9 {
+			took = time.Second
+		}
+		near = near.and(took)
+	}
+	if got := standard.slow(near.Trip()); got != nil {
+		t.Errorf("a near member: %v", got)
+	}
+	got := standard.slow(far.Trip())
+	if len(got) != 1 || !strings.Contains(got[0].Reason, "takes 120ms") || !strings.Contains(got[0].Reason, "heartbeat-interval 120 election-timeout 1200") {
+		t.Errorf("a member 120 ms away: %v", got)
+	}
+	if got := (Timing{120 * time.Millisecond, 1200 * time.Millisecond}).slow(far.Trip()); got != nil {
+		t.Errorf("with the settings that were advised: %v", got)
+	}
+}

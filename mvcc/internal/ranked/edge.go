@@ -1,0 +1,234 @@
+package ranked
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
+)
+
+// A queue is written and read only at its ends. These are reached without a search: the first and the last leaf are below the first and the last
+// children. On the way only a count changes in each node.
+
+// End returns the first entry, or the last. It is false if the tree is empty.
+func (f *Forest) End(r Root, last bool) (e Entry, ok bool) {
+	ref := f.edge(r, last)
+	if ref == 0 {
+		return e, false
+	}
+	b := f.leaf(ref)
+	off := r.layout.head()
+	if last {
+		off = b.last()
+	}
+	f.open(b, r.layout, off, &e)
+	return e, true
+}
+
+// edge returns the first leaf of a tree, or the last; 0 when it is empty.
+func (f *Forest) edge(r Root, last bool) uint32 {
+	if !r.many {
+		return r.at
+	}
+	n := f.root(r)
+	for n.kids != nil {
+		n = n.kids[n.end(last)]
+	}
+	return n.leaf[n.end(last)]
+}
+
+// end returns the index of the first child, or the last.
+func (n *node) end(last bool) int {
+	if last {
+		return int(n.n) - 1
+	}
+	return 0
+}
+
+// edge leads to the first leaf, or the last, and makes the nodes on the way writable.
+func (p *path) edge(f *Forest, n *node, last bool) {
+	for n = f.own(n); ; {
+		slot := n.end(last)
+		p.push(n, slot)
+		if n.kids == nil {
+			return
+		}
+		below := f.own(n.kids[slot])
+		n.kids[slot] = below
+		n = below
+	}
+}
+
+// Push is Put for an entry whose place is in front of all others, or behind them if last.
+func (f *Forest) Push(r *Root, last bool, e *Entry) {
+	if !r.many {
+		f.pushBare(r, last, e)
+		return
+	}
+	f.grown = 0
+	top := f.root(*r)
+	if top.total == math.MaxUint32 {
+		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.total))
+	}
+	var p path
+	p.edge(f, top, last)
+	left, right := f.pushLeaf(f.ownLeaf(p.leaf(), r.layout), r.layout, last, e, leafMax)
+	top = p.nodes[0]
+	if right == 0 {
+		p.nodes[p.depth-1].leaf[p.slots[p.depth-1]] = left
+		p.tally(1)
+		if !last {
+			p.begin(e.Major)
+		}
+	} else {
+		p.nodes[p.depth-1].set(p.slots[p.depth-1], f.leafKid(left, r.layout))
+		top = f.hang(&p, f.leafKid(right, r.layout))
+	}
+	f.setRoot(*r, top)
+}
+
+// tally changes the number of entries below each node of the path.
+func (p *path) tally(more int) {
+	for d := range p.depth {
+		n := p.nodes[d]
+		n.total += uint32(more)
+		n.count[p.slots[d]] += uint32(more)
+	}
+}
+
+// begin notes the major of the tree's first entry in the nodes of the path that leads to it.
+func (p *path) begin(major uint64) {
+	for d := range p.depth {
+		p.nodes[d].major[0] = major
+	}
+}
+
+// pushBare is Push into a tree without nodes.
+func (f *Forest) pushBare(r *Root, last bool, e *Entry) {
+	l := r.layout
+	if r.at == 0 {
+		f.putBare(r, &Place{}, e)
+		return
+	}
+	left, right := f.pushLeaf(f.ownLeaf(r.at, l), l, last, e, 0)
+	r.at = left
+	if right != 0 {
+		f.sprout(r, left, right)
+	}
+}
+
+// pushLeaf adds an entry at an end of a leaf that is owned. If there is no room, the entry gets a leaf of its own, and left and right are the two
+// leaves in order. A leaf that moves gets a slot of at least room bytes: the leaf at the end of a large tree will be filled, and should not move for
+// each entry.
+func (f *Forest) pushLeaf(ref uint32, l Layout, last bool, e *Entry, room int) (left, right uint32) {
+	b := f.leaf(ref)
+	out := f.addOutside(e, outside{})
+	entry := f.pack(l, b.base(l), e, out)
+	used := b.used()
+	if used+len(entry) > leafMax {
+		from := baseOf(l, e)
+		fresh := f.build(l, from, f.pack(l, from, e, out), out.flags(e))
+		if ref = f.trim(ref); last {
+			return ref, fresh
+		}
+		return fresh, ref
+	}
+	if used+len(entry) > len(b) {
+		ref = f.resize(ref, max(room, used+len(entry)))
+		b = f.leaf(ref)
+	}
+	if last {
+		copy(b[used:], entry)
+		b.setLast(used)
+	} else {
+		copy(b[l.head()+len(entry):], b[l.head():used])
+		copy(b[l.head():], entry)
+		b.setLast(b.last() + len(entry))
+	}
+	f.mark(b, out.flags(e))
+	b.setUsed(used + len(entry))
+	b.setCount(b.count() + 1)
+	return ref, 0
+}
+
+// resize moves a leaf that is owned to a slot of another size.
+func (f *Forest) resize(ref uint32, size int) uint32 {
+	b := f.leaf(ref)
+	to, other := f.slot(size)
+	copy(other, b[:b.used()])
+	f.sized(other)
+	f.grown -= int64(len(b))
+	f.free(ref, b)
+	return to
+}
+
+// trim gives back the spare room of a leaf that used to be at an end of the tree. A leaf that clones share stays as it is.
+func (f *Forest) trim(ref uint32) uint32 {
+	if b := f.leaf(ref); slab.Size(b.used()) < len(b) && !b.shared() {
+		return f.resize(ref, b.used())
+	}
+	return ref
+}
+
+// Pop removes the first entry, or the last; the tree must not be empty.
+func (f *Forest) Pop(r *Root, last bool) {
+	l := r.layout
+	if !r.many {
+		ref := f.ownLeaf(r.at, l)
+		r.at = f.cut(ref, l, f.leaf(ref).endSpot(l, last))
+		return
+	}
+	f.grown = 0
+	var p path
+	p.edge(f, f.root(*r), last)
+	ref := f.ownLeaf(p.leaf(), l)
+	bottom := p.nodes[p.depth-1]
+	if f.leaf(ref).count() == 1 || p.depth == 1 && bottom.n <= 2 {
+		f.shrunk(r, &p, f.popLeaf(ref, l, last))
+		if ref = f.edge(*r, last); ref != 0 {
+			f.leaf(ref).warm() // of a leaf that the next pops read
+		}
+		return
+	}
+	// A nearly empty leaf is not merged with its neighbour, since the next pops will empty it.
+	f.popLeaf(ref, l, last)
+	bottom.leaf[p.slots[p.depth-1]] = ref
+	p.tally(-1)
+	if !last {
+		p.begin(f.leaf(ref).first(l))
+	}
+	f.setRoot(*r, p.nodes[0])
+}
+
+// endSpot finds the first entry, or the last.
+func (b leaf) endSpot(l Layout, last bool) spot {
+	s := spot{off: l.head()}
+	if n := b.count(); last && n > 1 {
+		s.prev = b.skip(s.off, n-2)
+		_, s.off = span(b, s.prev)
+	}
+	return s
+}
+
+// popLeaf is cut for the entry at an end. The leaf keeps its slot, since the next entry may go there.
+func (f *Forest) popLeaf(ref uint32, l Layout, last bool) uint32 {
+	b := f.leaf(ref)
+	s := b.endSpot(l, last)
+	if b.count() == 1 {
+		return f.cut(ref, l, s)
+	}
+	if b.blobs() {
+		f.dropOutside(b.outsideOf(l, s.off))
+	}
+	used := b.used()
+	_, end := span(b, s.off)
+	if last {
+		b.setLast(s.prev)
+	} else {
+		copy(b[s.off:], b[end:used])
+		b.setLast(b.last() - (end - s.off))
+	}
+	b.setUsed(used - (end - s.off))
+	b.setCount(b.count() - 1)
+	return ref
+}
