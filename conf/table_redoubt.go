@@ -10,7 +10,7 @@ func redoubtDirectives() []Directive {
 		{Name: "raft-bind", Kind: Addresses, Scope: Node, Meaning: Active,
 			Summary: "Address to listen on for the other members. If it is not set, that is 127.0.0.1, which other machines cannot reach."},
 		{Name: "metrics-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: Active,
-			Summary: "HTTP port on the addresses of `bind`; 0 is none. It serves `/livez`, `/readyz`, Prometheus' `/metrics`, the [web console](operations.md#the-web-console) at `/console/`, and `/debug/pprof/` if `enable-debug-command` allows it. Only the console shows keys, and it asks for the password."},
+			Summary: "HTTP port on the addresses of `bind`; 0 is none. It serves `/livez`, `/readyz`, Prometheus' `/metrics`, the [web console](monitoring.md#the-web-console) at `/console/`, and `/debug/pprof/` if `enable-debug-command` allows it. Only the console shows keys, and it asks for the password."},
 		{Name: "join", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "Client port of any member as host:port, or several with commas between them. A new node joins their cluster. A node that already belongs to a cluster asks them where its other members are."},
 		{Name: "join-as", Kind: Enum, Values: []string{"voter", "learner"}, Default: "voter", Scope: Node, Meaning: Active,

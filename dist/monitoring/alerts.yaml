@@ -17,7 +17,7 @@ groups:
         annotations:
           summary: "Writes through {{ $labels.instance }} found no quorum"
           description: "Run `redoubt status` to see which members do not answer. Start them, or mend the network between them. If a majority is lost for good, recover from one member or a backup."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#disaster-recovery
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/backups.md#disaster-recovery
 
       - alert: RedoubtMemberLost
         expr: max by (job, member) (redoubt_alarm_raised{alarm="LOST"})
@@ -35,7 +35,7 @@ groups:
         annotations:
           summary: "The alarm {{ $labels.alarm }} is raised for {{ $labels.member }}"
           description: "`RAFT ALARM LIST` on any member gives the reason, and the table of alarms says what to do."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#quota-and-alarms
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/alarms.md
 
       - alert: RedoubtDiskFillsUp
         expr: predict_linear(redoubt_disk_free_bytes[6h], 24 * 3600) < 0
@@ -44,7 +44,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
           description: "Make room or enlarge the disk. If history takes the space, compact it; if something else does, give Redoubt a disk of its own."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#a-full-disk
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/alarms.md#a-full-disk
 
       - alert: RedoubtSlowDisk
         expr: histogram_quantile(0.99, rate(redoubt_fsync_seconds_bucket[5m])) > 0.1
@@ -63,7 +63,7 @@ groups:
         annotations:
           summary: "A write through {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
           description: "Compare redoubt_fsync_seconds and redoubt_member_round_trip_seconds of all members to see whether a disk or the network is slow. If neither is, the node has too little processor time."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#probes-and-metrics
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/monitoring.md#probes-and-metrics
 
       - alert: RedoubtRestarts
         expr: changes(process_start_time_seconds{job=~".*redoubt.*"}[15m]) > 2

@@ -213,17 +213,18 @@ func TestMonitoringNamesRealMetrics(t *testing.T) {
 // TestAlertsSayWhatToDo: each alert has advice, and a link to a section that exists.
 func TestAlertsSayWhatToDo(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operations.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var sections []string
-	for _, heading := range regexp.MustCompile("(?m)^##+ (.*)$").FindAllStringSubmatch(string(page), -1) {
-		sections = append(sections, strings.ReplaceAll(strings.ToLower(strings.ReplaceAll(heading[1], "`", "")), " ", "-"))
-	}
 	for _, a := range readAlerts(t) {
-		file, section, _ := strings.Cut(a.Annotations.Runbook, "#")
-		if a.Annotations.Summary == "" || a.Annotations.Description == "" || !strings.HasSuffix(file, "/docs/operations.md") || !slices.Contains(sections, section) {
+		_, link, _ := strings.Cut(a.Annotations.Runbook, "/docs/")
+		file, section, _ := strings.Cut(link, "#")
+		page, err := os.ReadFile("../../docs/" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		sections := []string{""} // the whole page
+		for _, heading := range regexp.MustCompile("(?m)^##+ (.*)$").FindAllStringSubmatch(string(page), -1) {
+			sections = append(sections, strings.ReplaceAll(strings.ToLower(strings.ReplaceAll(heading[1], "`", "")), " ", "-"))
+		}
+		if a.Annotations.Summary == "" || a.Annotations.Description == "" || !slices.Contains(sections, section) {
 			t.Errorf("%s lacks a text, or its section does not exist: %+v", a.Alert, a.Annotations)
 		}
 	}
