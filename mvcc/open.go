@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -37,8 +38,8 @@ const (
 
 // Errors of opening a directory.
 var (
-	// ErrNewerFormat means that a newer version of the program wrote the directory.
-	ErrNewerFormat = errors.New("mvcc: the directory was written by a newer version; use that version or a newer one")
+	// ErrNewerFormat means that a newer version of the program wrote the directory or the snapshot.
+	ErrNewerFormat = errors.New("the data were written by a newer version of Redoubt; a newer version is needed to read them")
 	// ErrNotStore means that the directory holds a Pebble store that is not ours.
 	ErrNotStore = errors.New("mvcc: the directory holds another store; choose another directory")
 )
@@ -101,7 +102,11 @@ func openEngine(o Options) (*pebble.DB, error) {
 	}
 	engine.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	engine.Experimental.SpanPolicyFunc = tableSpans
-	return pebble.Open(o.Dir, engine)
+	db, err := pebble.Open(o.Dir, engine)
+	if err != nil && strings.Contains(err.Error(), "unknown format major version") { // Pebble has no value for this error
+		err = fmt.Errorf("%w: %w", err, ErrNewerFormat)
+	}
+	return db, err
 }
 
 // tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all above those of the flush before it, but
@@ -201,7 +206,7 @@ func (s *Store) loadMeta() (st state, fresh bool, err error) {
 	if v, n := binary.Uvarint(format); n <= 0 || v == 0 {
 		return st, false, ErrNotStore
 	} else if v > cutFormat {
-		return st, false, fmt.Errorf("%w: format %d, where %d is the newest known", ErrNewerFormat, v, cutFormat)
+		return st, false, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", v, cutFormat, ErrNewerFormat)
 	} else {
 		s.format = byte(v)
 	}

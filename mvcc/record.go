@@ -177,7 +177,7 @@ func appendBefore(dst []byte, rev, earlier Revision) []byte {
 // decode reads the record of revision rev.
 func (r *record) decode(rev Revision, b []byte) error {
 	if len(b) < 3 || b[0] != recordFormat {
-		return errRecord
+		return unknownRecord(b)
 	}
 	*r = record{kind: b[1], flags: b[2]}
 	d := decoder{b: b[3:]}
@@ -198,7 +198,7 @@ func (r *record) decode(rev Revision, b []byte) error {
 	case kindElement, kindNoElement, kindSide, kindNoSide, kindCut:
 		r.decodeElement(&d, rev)
 	default:
-		return errRecord
+		return unknownRecord(b)
 	}
 	if d.bad || len(d.b) != 0 {
 		return errRecord

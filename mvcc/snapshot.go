@@ -135,7 +135,7 @@ type snapshotReader struct {
 func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 	magic, err := in.bytes(nil, len(snapshotMagic))
 	if err != nil || string(magic) != snapshotMagic {
-		return errors.Join(ErrSnapshot, err)
+		return errors.Join(unknownSnapshot(magic), err)
 	}
 	b := db.NewBatch()
 	defer func() { b.Close() }()

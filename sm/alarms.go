@@ -94,7 +94,7 @@ func decodeAlarms(row []byte) ([]Alarm, error) {
 	}
 	d := decoder{b: row}
 	if format := d.byte(); format != alarmsFormat {
-		return nil, fmt.Errorf("sm: alarms of format %d, where %d is known: a newer version is needed", format, alarmsFormat)
+		return nil, fmt.Errorf("sm: alarms of format %d, where %d is known: %w", format, alarmsFormat, ErrNewer)
 	}
 	var list []Alarm
 	for n := d.count(alarmSizeMin); n > 0; n-- {

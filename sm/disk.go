@@ -37,6 +37,9 @@ const (
 // ErrDamaged: the directory is not what this program left.
 var ErrDamaged = errors.New("sm: the data directory is damaged; restore it from a copy, or let this node join again with an empty one")
 
+// ErrNewer is part of each error about a row, an entry or a snapshot that only a newer program can read.
+var ErrNewer = mvcc.ErrNewerFormat
+
 // home is a store and the data read from it when it was opened. It is closed when neither the Machine nor a snapshot uses it any more.
 type home struct {
 	number   int

@@ -68,7 +68,7 @@ func AppendIncarnate(dst []byte, node, nonce uint64) []byte {
 func (d *decoder) preamble(known uint64) (kind byte, err error) {
 	format := d.byte()
 	if !d.bad && format != entryFormat {
-		return 0, fmt.Errorf("sm: entry of format %d, where %d is known: a newer version is needed", format, entryFormat)
+		return 0, fmt.Errorf("sm: entry of format %d, where %d is known: %w", format, entryFormat, ErrNewer)
 	}
 	version := d.uvarint()
 	if !d.bad && (version < semanticsLeast || version > known) {
@@ -79,7 +79,7 @@ func (d *decoder) preamble(known uint64) (kind byte, err error) {
 		return 0, errDamaged
 	}
 	if number != entryBatch && number != entryIncarnate {
-		return 0, fmt.Errorf("sm: entry of kind %d, which is unknown: a newer version is needed", number)
+		return 0, fmt.Errorf("sm: entry of kind %d, which is unknown: %w", number, ErrNewer)
 	}
 	return byte(number), nil
 }

@@ -234,7 +234,7 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 	case kind == requestFollowed:
 		return x.followed(tx, op)
 	}
-	return fmt.Errorf("sm: request of kind %d, which is unknown: a newer version is needed", kind)
+	return fmt.Errorf("sm: request of kind %d, which is unknown: %w", kind, ErrNewer)
 }
 
 func (x *execution) single(tx *keyspace.Tx, op *LocalOp) error {
@@ -321,7 +321,7 @@ func (x *execution) lookup(args [][]byte) (*command.Spec, error) {
 		spec = spec.Lookup(args[1])
 	}
 	if spec == nil || spec.IsSession() {
-		return nil, fmt.Errorf("sm: command %.64q, which cannot be applied: a newer version is needed", args[0])
+		return nil, fmt.Errorf("sm: command %.64q, which cannot be applied: %w", args[0], ErrNewer)
 	}
 	return spec, nil
 }

@@ -99,7 +99,7 @@ func (x *execution) followed(tx *keyspace.Tx, op *LocalOp) error {
 	defer func() { x.follows = false }()
 	for range ops {
 		if kind := x.d.byte(); kind != opCommand && !x.d.bad {
-			return fmt.Errorf("sm: op of kind %d, which is unknown: a newer version is needed", kind)
+			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
 		var in uint32
 		in, x.args = x.d.command(x.args[:0])
@@ -268,7 +268,7 @@ func decodeFollowed(row []byte) (f Followed, err error) {
 	}
 	d := decoder{b: row}
 	if format := d.byte(); format != followFormat {
-		return f, fmt.Errorf("sm: a followed server of format %d, where %d is known: a newer version is needed", format, followFormat)
+		return f, fmt.Errorf("sm: a followed server of format %d, where %d is known: %w", format, followFormat, ErrNewer)
 	}
 	f.Phase = Phase(d.byte())
 	f.Run, f.Offset, f.DB = d.uvarint(), d.uvarint(), d.database()

@@ -101,7 +101,7 @@ func decodeMembers(row []byte) ([]Member, error) {
 	}
 	d := decoder{b: row}
 	if format := d.byte(); format != membersFormat {
-		return nil, fmt.Errorf("sm: members of format %d, where %d is known: a newer version is needed", format, membersFormat)
+		return nil, fmt.Errorf("sm: members of format %d, where %d is known: %w", format, membersFormat, ErrNewer)
 	}
 	var list []Member
 	for n := d.count(memberSizeMin); n > 0; n-- {

@@ -50,7 +50,7 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 				return err
 			}
 		default:
-			return fmt.Errorf("sm: op of kind %d, which is unknown: a newer version is needed", kind)
+			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
 		if op != nil && len(x.local.Out)-from >= pieceBytes {
 			x.piece(op, from)

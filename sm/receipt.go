@@ -83,7 +83,7 @@ func decodeState(row []byte) (state, error) {
 	}
 	d := decoder{b: row}
 	if format := d.byte(); format != stateFormat {
-		return s, fmt.Errorf("sm: state of format %d, where %d is known: a newer version is needed", format, stateFormat)
+		return s, fmt.Errorf("sm: state of format %d, where %d is known: %w", format, stateFormat, ErrNewer)
 	}
 	s.logTime = d.varint()
 	for n := d.count(3); n > 0; n-- {

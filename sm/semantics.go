@@ -67,7 +67,7 @@ func (x *execution) raise() (resp.Value, error) {
 }
 
 func unknownSemantics(version, known uint64) error {
-	return fmt.Errorf("sm: semantics version %d, where %d is known: a newer version is needed", version, known)
+	return fmt.Errorf("sm: semantics version %d, where %d is known: %w", version, known, ErrNewer)
 }
 
 // decodeSemantics reads the row.
@@ -77,7 +77,7 @@ func (m *Machine) decodeSemantics(row []byte) (uint64, error) {
 	}
 	d := decoder{b: row}
 	if format := d.byte(); format != semanticsFormat {
-		return 0, fmt.Errorf("sm: a semantics version of format %d, where %d is known: a newer version is needed", format, semanticsFormat)
+		return 0, fmt.Errorf("sm: a semantics version of format %d, where %d is known: %w", format, semanticsFormat, ErrNewer)
 	}
 	version := d.uvarint()
 	switch {
