@@ -1,4 +1,9 @@
-// Package resp holds replies as values, encodes them in RESP2 and RESP3, and reads requests under limits. Much of the encoding is redcon's.
+// Package resp holds replies as values, encodes them in RESP2 and RESP3, and reads requests under limits.
+//
+// redcon encodes the types of RESP2: simple strings, errors, integers, bulk strings, arrays and null. The rest is our own:
+//   - RESP3, and doubles in Redis' notation, which redcon does not have.
+//   - AppendBulk, for the elements of long replies: it writes lengths of two digits without strconv.
+//   - Reader. The parser of redcon has no limits, and clients can tell it from that of Redis: see reader.go.
 package resp
 
 import (
@@ -171,17 +176,26 @@ func (v Value) room(n int64) int64 {
 	return n - headBytes
 }
 
+// null3 is the only null of RESP3.
+const null3 = "_\r\n"
+
 // Append writes v behind dst in the protocol's encoding and returns the longer slice.
 func (v Value) Append(dst []byte, p Protocol) []byte {
 	switch v.kind {
 	case kindNull:
-		return appendNull(dst, p, "$-1\r\n")
+		if p == RESP3 {
+			return append(dst, null3...)
+		}
+		return redcon.AppendNull(dst)
 	case kindNullArray:
-		return appendNull(dst, p, "*-1\r\n")
+		if p == RESP3 {
+			return append(dst, null3...)
+		}
+		return redcon.AppendArray(dst, -1)
 	case kindSimple:
 		return redcon.AppendString(dst, v.text())
 	case kindError:
-		return appendError(dst, v.bytes())
+		return redcon.AppendError(dst, v.text()) // it replaces CR and LF, which would end the reply early
 	case kindInt:
 		return redcon.AppendInt(dst, v.num)
 	case kindBulk:
@@ -252,6 +266,9 @@ func (v Value) appendTyped(dst []byte, p Protocol) []byte {
 
 // AppendHeader writes the head of an aggregate: its mark ('*', '%', '~', '>', '=') and count.
 func AppendHeader(dst []byte, mark byte, n int) []byte {
+	if mark == '*' {
+		return redcon.AppendArray(dst, n)
+	}
 	dst = append(dst, mark)
 	dst = strconv.AppendInt(dst, int64(n), 10)
 	return append(dst, '\r', '\n')
@@ -285,23 +302,4 @@ func FormatDouble(dst []byte, f float64) []byte {
 		return strconv.AppendInt(dst, int64(f), 10)
 	}
 	return strconv.AppendFloat(dst, f, 'g', digits, 64)
-}
-
-// appendError writes an error on one line: CR and LF inside the text would end the reply early.
-func appendError(dst, msg []byte) []byte {
-	dst = append(dst, '-')
-	for _, c := range msg {
-		if c == '\r' || c == '\n' {
-			c = ' '
-		}
-		dst = append(dst, c)
-	}
-	return append(dst, '\r', '\n')
-}
-
-func appendNull(dst []byte, p Protocol, old string) []byte {
-	if p == RESP3 {
-		return append(dst, "_\r\n"...)
-	}
-	return append(dst, old...)
 }
