@@ -88,6 +88,7 @@ func (n *Intake) Find(dir, given string, own bool) error {
 		n.Log.Info("Data of a redis-server are not read", "files", strings.Join(ignored, " "), "because", why)
 		return nil
 	}
+	source.Renames = n.renames()
 	n.files.source = source
 	n.files.importing.Store(true)
 	return datadir.BeginImport(dir)

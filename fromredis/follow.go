@@ -3,6 +3,7 @@ package fromredis
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/fromredis/internal/redisrepl"
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -21,7 +23,15 @@ import (
 //
 // This file decides which member follows, and when. link.go handles a single connection.
 
-const followRetry = time.Second // between two attempts to connect
+const (
+	followRetry  = time.Second     // between two attempts to connect
+	copyRetryMax = 5 * time.Minute // between two copies in a row: see retryAfter
+	steadyLink   = time.Minute     // a link that has carried the stream for so long ends a row of copies
+
+	// memoryShare is the part of the node's memory that one command, transaction or string of the followed server may take. It is copied several times
+	// on its way through the log. A larger max-request-size raises the limit.
+	memoryShare = 16
+)
 
 // follower is the state of following on this node.
 type follower struct {
@@ -53,16 +63,17 @@ func (n *Intake) Turn(leads bool, run func(func()), ended <-chan struct{}) {
 	wanted := leads && now.Active() && n.gaveUp.Load() != now.Run && !n.Importing() // during an import, the state machine follows a file
 	switch {
 	case wanted && n.running.CompareAndSwap(false, true):
-		var ctx context.Context
-		ctx, n.cancel = context.WithCancel(context.Background())
+		ctx, cancel := context.WithCancel(context.Background())
+		n.cancel = cancel
 		run(func() {
 			defer n.running.Store(false)
+			defer cancel()
 			n.keepFollowing(ctx)
 		})
 		run(func() {
 			select {
 			case <-ended:
-				n.cancel()
+				cancel()
 			case <-ctx.Done():
 			}
 		})
@@ -100,32 +111,70 @@ func (n *Intake) Begin(address string) error { return n.control("BEGIN", address
 // End makes the group stop following, and waits until the log has applied this.
 func (n *Intake) End() error { return n.control("END") }
 
-// keepFollowing follows the server until ctx ends, and reconnects after errors. It gives up at a command that cannot be applied here.
+// keepFollowing follows the server until ctx ends, and reconnects after errors. It gives up at a command or a copy that cannot be applied here.
 func (n *Intake) keepFollowing(ctx context.Context) {
-	last := ""
+	last, copies := "", 0
 	for ctx.Err() == nil {
-		run, err := n.follow(ctx)
+		var tried attempt
+		run, err := n.follow(ctx, &tried)
 		n.link.Store(nil)
 		if ctx.Err() != nil {
 			return
 		}
+		if errors.Is(err, redisdir.ErrLarge) {
+			err = errCannotFollow{fmt.Errorf("%w; a max-request-size above %d raises the limit", err, n.most())}
+		}
 		text := oneLine(err.Error())
 		n.fault.Store(&text)
 		var hopeless errCannotFollow
-		if errors.As(err, &hopeless) {
+		if errors.As(err, &hopeless) || errors.Is(err, redisrepl.ErrUnreadable) {
 			n.gaveUp.Store(run)
 			n.Log.Error("Following has stopped, and the data stay as they were in front of this command. REPLICAOF host port tries again, REPLICAOF NO ONE goes on without that server", "err", text)
 			return
 		}
-		if text != last {
-			n.Log.Warn("There is no link to the server that is followed; trying again every second", "server", n.machine.Followed().Source, "err", text)
+		pause := followRetry
+		if tried.steady {
+			copies = 0
+		} else if tried.copied {
+			copies++
+			pause = retryAfter(copies)
+		}
+		if text != last || pause > followRetry {
+			n.Log.Warn("There is no link to the server that is followed", "server", n.machine.Followed().Source, "next attempt in", pause, "err", text)
 			last = text
 		}
+		n.pause(ctx, run, pause)
+	}
+}
+
+// attempt says how far a connection to the followed server came.
+type attempt struct {
+	copied bool // the server began a copy of all data
+	steady bool // the stream went on without a copy, or for steadyLink behind one
+}
+
+// retryAfter returns the pause after so many copies in a row: 1, 4, 16 seconds and so on. Each copy costs the server a fork.
+func retryAfter(copies int) time.Duration {
+	return min(followRetry<<(2*min(copies-1, 8)), copyRetryMax)
+}
+
+// pause waits for a time. It returns sooner when ctx ends, or when REPLICAOF has ended the run.
+func (n *Intake) pause(ctx context.Context, run uint64, left time.Duration) {
+	for ; left > 0; left -= followRetry {
 		select {
 		case <-ctx.Done():
+			return
 		case <-time.After(followRetry):
 		}
+		if n.machine.Followed().Run != run {
+			return
+		}
 	}
+}
+
+// most returns how many bytes a command, a transaction or a string of the followed server may have.
+func (n *Intake) most() int64 {
+	return max(n.Conf.Bytes("max-request-size"), n.Memory/memoryShare)
 }
 
 // errCannotFollow is the error for a command that the followed server has executed and that cannot be applied here.
@@ -137,6 +186,7 @@ func (n *Intake) source(address string) (from redisrepl.Source, err error) {
 	from = redisrepl.Source{
 		Address: address, User: view.String("masteruser"), Password: view.String("masterauth"),
 		Port: int(view.Int("port")), Silence: time.Duration(view.Int("repl-timeout")) * time.Second,
+		Most: n.most(), Renames: n.renames(),
 	}
 	if port := view.Int("replica-announce-port"); port != 0 {
 		from.Port = int(port)

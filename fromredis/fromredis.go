@@ -20,10 +20,11 @@ import (
 
 // Options holds the parts of the node that an Intake uses.
 type Options struct {
-	Conf  *conf.Set
-	Log   *slog.Logger
-	Clock *members.Clock
-	Table *command.Table // finds the commands that imported data may contain
+	Conf   *conf.Set
+	Log    *slog.Logger
+	Clock  *members.Clock
+	Table  *command.Table // finds the commands that imported data may contain
+	Memory int64          // bytes that the node may use; 0 if that is not known
 	// Submit proposes a command for the database db. origin is the name under which its changes are recorded. done must not block.
 	Submit func(origin string, db uint32, args [][]byte, done Settled)
 	// Propose adds a request to the next batch. appendTo appends the request, which has about size bytes, to the batch. done must not block.
@@ -107,6 +108,15 @@ func (n *Intake) imports(c redisdir.Command) (*command.Spec, error) {
 		return spec, &keyspace.DatabaseError{Number: c.DB, Databases: n.Conf.Int("databases")}
 	}
 	return spec, nil
+}
+
+// renames returns the lines of rename-command. The node is expected to have those of the server that it replaces.
+func (n *Intake) renames() redisdir.Renames {
+	renames := redisdir.Renames{}
+	for _, r := range n.Conf.Renames() {
+		renames.Add(r.From, r.To)
+	}
+	return renames
 }
 
 // underWay limits the total size of the requests that were proposed and are not settled yet.

@@ -32,8 +32,8 @@ type followLink struct {
 	asked  chan struct{} // wakes acknowledge before its next tick
 }
 
-// follow connects to the server and follows it until an error occurs. It returns the error and the number of its run.
-func (n *Intake) follow(ctx context.Context) (run uint64, err error) {
+// follow connects to the server and follows it until an error occurs. It returns the error and the number of its run, and fills in tried.
+func (n *Intake) follow(ctx context.Context, tried *attempt) (run uint64, err error) {
 	reply, err := n.ask([]byte(" FOLLOW"), []byte("RUN"))
 	if err != nil {
 		return 0, err
@@ -55,9 +55,15 @@ func (n *Intake) follow(ctx context.Context) (run uint64, err error) {
 	}
 	l := &followLink{node: n, link: link, end: end, run: run, place: at.Offset, asked: make(chan struct{}, 1)}
 	l.begin()
-	err = l.synchronize(ctx, &at, func() { n.link.Store(l); n.fault.Store(nil) })
+	err = l.synchronize(ctx, &at, func() {
+		tried.copied = l.copies.Load()
+		n.link.Store(l)
+		n.fault.Store(nil)
+	})
 	if err == nil {
+		began := time.Now()
 		err = l.stream()
+		tried.steady = !tried.copied || time.Since(began) >= steadyLink
 	}
 	if cause := l.wait(); cause != nil { // a failed request has closed the link, so err is only a consequence
 		err = cause
@@ -145,7 +151,7 @@ func (l *followLink) stream() error {
 		ops := make([]sm.Op, 0, len(step.Commands))
 		for _, c := range step.Commands {
 			spec, err := l.node.imports(c)
-			if spec != nil && spec.Read != nil && spec.Write == nil { // PFCOUNT: redis-server stores its result in the key and so replicates it; here it writes nothing
+			if spec != nil && spec.Read != nil && spec.Write == nil { // it writes nothing here
 				continue
 			}
 			if err != nil {

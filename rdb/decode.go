@@ -127,7 +127,7 @@ func readStrings(s *source, n uint64) ([][]byte, error) {
 const packedItemBytes = 8
 
 // readPacked reads a string and passes it to unpack.
-func readPacked(s *source, unpack func([]byte) ([][]byte, error)) ([][]byte, error) {
+func readPacked(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([][]byte, error) {
 	b, err := s.string()
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func readPacked(s *source, unpack func([]byte) ([][]byte, error)) ([][]byte, err
 	if uint64(len(b)/packedItemBytes) > s.items {
 		return nil, ErrLimit
 	}
-	out, err := unpack(b)
+	out, err := unpack(b, &s.budget)
 	if s.items -= min(s.items, uint64(len(out))); s.items == 0 && len(out) > 0 {
 		return nil, ErrLimit
 	}
@@ -218,7 +218,7 @@ func distinct(n int, name func(i int) []byte) error {
 		for i := range n {
 			for j := range i {
 				if bytes.Equal(name(i), name(j)) {
-					return corrupt("%q is there twice", name(i))
+					return corrupt("%.200q is there twice", name(i))
 				}
 			}
 		}
@@ -228,7 +228,7 @@ func distinct(n int, name func(i int) []byte) error {
 	for i := range n {
 		seen[string(name(i))] = struct{}{}
 		if len(seen) <= i {
-			return corrupt("%q is there twice", name(i))
+			return corrupt("%.200q is there twice", name(i))
 		}
 	}
 	return nil
@@ -335,7 +335,7 @@ func readHashPackTTL(s *source) ([]Field, error) {
 	for i := range out {
 		deadline, ok := parseInt(all[3*i+2])
 		if !ok || deadline < 0 || deadline > deadlineMax {
-			return nil, corrupt("a field ends at %q", all[3*i+2])
+			return nil, corrupt("a field ends at %.200q", all[3*i+2])
 		}
 		out[i] = Field{Name: all[3*i], Value: all[3*i+1], Deadline: deadline}
 	}
@@ -390,7 +390,7 @@ func readZSet(s *source, k kind) (out []Member, err error) {
 	return out, distinct(len(out), func(i int) []byte { return out[i].Name })
 }
 
-func readZSetPack(s *source, unpack func([]byte) ([][]byte, error)) ([]Member, error) {
+func readZSetPack(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([]Member, error) {
 	all, err := readPacked(s, unpack)
 	if err != nil {
 		return nil, err
@@ -468,7 +468,7 @@ func readScore(s *source, k kind) (float64, error) {
 func parseScore(b []byte) (float64, error) {
 	score, err := strconv.ParseFloat(string(b), 64)
 	if err != nil && !errors.Is(err, strconv.ErrRange) || math.IsNaN(score) || bytes.IndexByte(b, '_') >= 0 {
-		return 0, corrupt("the score %q is not a number", b)
+		return 0, corrupt("the score %.200q is not a number", b)
 	}
 	return score, nil
 }

@@ -94,6 +94,7 @@ type nodeReader struct {
 	packReader
 	id     StreamID
 	fields [][]byte // of the first entry
+	room   *budget
 }
 
 // int reads a number.
@@ -120,6 +121,9 @@ func (r *nodeReader) size() (int, error) {
 
 func (r *nodeReader) text() ([]byte, error) {
 	it, err := r.next()
+	if err == nil {
+		err = r.room.spend(elementBytes)
+	}
 	return it.bytes(), err
 }
 
@@ -140,7 +144,7 @@ func readStreamNode(s *source, out *StreamValue) error {
 	if err != nil {
 		return err
 	}
-	r := nodeReader{packReader: pack, id: parseID(key)}
+	r := nodeReader{packReader: pack, id: parseID(key), room: &s.budget}
 	live, deleted, err := r.head()
 	if err != nil {
 		return err
@@ -155,6 +159,9 @@ func readStreamNode(s *source, out *StreamValue) error {
 			continue
 		}
 		live--
+		if err := s.spend(elementBytes); err != nil {
+			return err
+		}
 		if i := len(out.Entries); i > 0 && compareIDs(out.Entries[i-1].ID, entry.ID) >= 0 {
 			return corrupt("the entries of a stream do not ascend")
 		}
@@ -218,7 +225,11 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 		var name, value []byte
 		if same {
 			name = r.fields[i]
-		} else if name, err = r.text(); err != nil {
+			err = r.room.spend(uint64(len(name))) // shared here, but whoever encodes the entry may repeat it
+		} else {
+			name, err = r.text()
+		}
+		if err != nil {
 			return Entry{}, false, err
 		}
 		if value, err = r.text(); err != nil {

@@ -68,7 +68,7 @@ func readHead(s *source) (version int, err error) {
 	}
 	version, err = strconv.Atoi(string(head[len(name):]))
 	if err != nil || string(head[:len(name)]) != name {
-		return 0, corrupt("the file begins with %q", head)
+		return 0, corrupt("the file begins with %.200q", head)
 	}
 	if version < first || version > last {
 		return 0, fmt.Errorf("%w: it is %d, the last one known is %d", ErrVersion, version, last)
@@ -78,8 +78,11 @@ func readHead(s *source) (version int, err error) {
 
 // ReadFile reads a file. Behind an RDB file that begins an AOF, commands follow. ReadFile may read some of them too, unless r is a bufio.Reader with a
 // buffer of 64 KiB or more. Like Redis it skips empty collections. A value of a module ends the reading with an error if the visitor has no Module.
-func ReadFile(r io.Reader, visit Visitor) error {
-	s := &source{file: bufio.NewReaderSize(r, 64<<10), expands: math.MaxUint64, items: math.MaxUint64}
+func ReadFile(r io.Reader, visit Visitor) error { return ReadFileWithin(FileLimits{}, r, visit) }
+
+// ReadFileWithin is ReadFile for input that may have no end. A key that exceeds the limits ends the reading with ErrLimit.
+func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
+	s := &source{file: bufio.NewReaderSize(r, 64<<10), expands: math.MaxUint64, items: math.MaxUint64, budget: budget{limits: limits}}
 	defer s.settle()
 	version, err := readHead(s)
 	if err != nil {
@@ -89,6 +92,7 @@ func ReadFile(r io.Reader, visit Visitor) error {
 	var key Key
 	var room stringRoom
 	for {
+		s.used = 0
 		k, err := s.byte()
 		if err != nil {
 			return err
@@ -142,7 +146,7 @@ func (r *stringRoom) read(s *source, key *Key, visit *Visitor) (err error) {
 		return err
 	}
 	if r.value, err = s.appendString(r.value[:0]); err != nil {
-		return fmt.Errorf("key %q: %w", r.name, err)
+		return fmt.Errorf("key %.200q: %w", r.name, err)
 	}
 	err = visit.String(key.DB, r.name, key.Deadline, r.value)
 	if cap(r.name)+cap(r.value) > stringRoomMax {
@@ -174,7 +178,7 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 	case errors.Is(err, ErrEmpty):
 		return nil
 	case err != nil:
-		return fmt.Errorf("key %q: %w", name, err)
+		return fmt.Errorf("key %.200q: %w", name, err)
 	case visit.Key == nil:
 		return nil
 	}
@@ -292,6 +296,7 @@ func passOverModule(s *source) error {
 			_, err = s.few(8)
 		case moduleString:
 			_, err = s.string()
+			s.used = 0 // it is dropped
 		default:
 			err = corrupt("no value of a module is of the kind %d", op)
 		}

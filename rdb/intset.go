@@ -30,7 +30,7 @@ func appendIntset(dst []byte, numbers []int64) []byte {
 	return dst
 }
 
-func readIntset(b []byte) ([][]byte, error) {
+func readIntset(b []byte, room *budget) ([][]byte, error) {
 	if len(b) < intsetHead {
 		return nil, corrupt("an intset is cut short")
 	}
@@ -44,6 +44,9 @@ func readIntset(b []byte) ([][]byte, error) {
 	}
 	if count == 0 {
 		return nil, corrupt("an intset is empty")
+	}
+	if err := room.spend(uint64(count) * elementBytes); err != nil {
+		return nil, err
 	}
 	out := make([][]byte, 0, count)
 	var last int64

@@ -223,7 +223,7 @@ func packItem(b []byte) (it item, n int, err error) {
 }
 
 // readListpack returns all items.
-func readListpack(b []byte) ([][]byte, error) {
+func readListpack(b []byte, room *budget) ([][]byte, error) {
 	r, err := openPack(b)
 	if err != nil {
 		return nil, err
@@ -232,6 +232,9 @@ func readListpack(b []byte) ([][]byte, error) {
 	for r.more() {
 		it, err := r.next()
 		if err != nil {
+			return nil, err
+		}
+		if err := room.spend(elementBytes); err != nil {
 			return nil, err
 		}
 		out = append(out, it.bytes())

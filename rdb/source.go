@@ -28,6 +28,7 @@ type source struct {
 
 	expands uint64 // bytes to which compressed strings may still expand
 	items   uint64 // elements that may still come
+	budget
 }
 
 // fileChunk is how much memory is allocated for a length in a file before its bytes have been read.
@@ -66,6 +67,9 @@ func (s *source) fail(err error) error {
 
 // take returns the next n bytes. Bytes of a file are a copy that belongs to the caller; those of a payload are not copied.
 func (s *source) take(n uint64) ([]byte, error) {
+	if err := s.spendString(n); err != nil {
+		return nil, err
+	}
 	if n > uint64(len(s.b)) {
 		if s.file != nil {
 			return s.read(n)
@@ -206,7 +210,7 @@ func (s *source) string() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return item{number: little(b), isInt: true}.bytes(), nil
+		return item{number: little(b), isInt: true}.bytes(), s.spend(elementBytes)
 	case encoding == 3:
 		return s.compressed()
 	}
@@ -242,5 +246,8 @@ func (s *source) compressed() ([]byte, error) {
 		return nil, fmt.Errorf("%w: compressed strings come to more than the %d bytes that may be left", ErrLimit, s.expands)
 	}
 	s.expands -= n
+	if err := s.spendString(n); err != nil {
+		return nil, err
+	}
 	return lzfExpand(b, n)
 }

@@ -26,7 +26,7 @@ const (
 // zipWidths are the bytes of the numbers whose encodings begin with 0xC0, 0xD0, 0xE0 and 0xF0.
 var zipWidths = [...]int{2, 4, 8, 3}
 
-func readZiplist(b []byte) ([][]byte, error) {
+func readZiplist(b []byte, room *budget) ([][]byte, error) {
 	if len(b) < zipHead+1 {
 		return nil, corrupt("a ziplist is cut short")
 	}
@@ -46,6 +46,9 @@ func readZiplist(b []byte) ([][]byte, error) {
 	for at := zipHead; at < end; {
 		it, n, err := zipItem(b[at:end], before)
 		if err != nil {
+			return nil, err
+		}
+		if err := room.spend(elementBytes); err != nil {
 			return nil, err
 		}
 		out = append(out, it.bytes())
@@ -122,7 +125,7 @@ func zipBody(b []byte) (it item, n int, err error) {
 //
 // where a pair is the length of its name (a byte, or 0xFE and 4 bytes), the name, the length of the value, how many bytes behind it
 // are not in use (1 byte), the value, and those bytes.
-func readZipmap(b []byte) ([][]byte, error) {
+func readZipmap(b []byte, room *budget) ([][]byte, error) {
 	if len(b) < 2 || b[len(b)-1] != zipEnd {
 		return nil, corrupt("a zipmap does not end")
 	}
@@ -144,6 +147,9 @@ func readZipmap(b []byte) ([][]byte, error) {
 			}
 			if size+behind > uint64(len(rest)) {
 				return nil, corrupt("a string of a zipmap is cut short")
+			}
+			if err := room.spend(elementBytes); err != nil {
+				return nil, err
 			}
 			out = append(out, rest[:size:size])
 			rest = rest[size+behind:]

@@ -28,6 +28,15 @@ func runImport(args []string) error {
 	file := flags.String("from", "", "an RDB `file`, an append-only file, or the folder of one")
 	dir := flags.String("dir", "", "data `directory` to be made; it must hold no data yet")
 	to := remoteFlagsAs(flags, "to", "", "client `address` of a running node; keys of the same names are replaced")
+	renames := redisdir.Renames{}
+	flags.Func("rename-command", "a command that the old server had renamed, as `USUAL=RENAMED`; may be repeated", func(pair string) error {
+		usual, renamed, ok := strings.Cut(pair, "=")
+		if !ok {
+			return errors.New("it has no =")
+		}
+		renames.Add(usual, renamed)
+		return nil
+	})
 	if err := parse(flags, args); err != nil {
 		return err
 	}
@@ -39,9 +48,9 @@ func runImport(args []string) error {
 		return errors.New("give --from, and either --to or --dir; see redoubt import --help")
 	}
 	if *dir != "" {
-		err = importInto(*dir, *file)
+		err = importInto(*dir, *file, renames)
 	} else {
-		err = importTo(remote, *file)
+		err = importTo(remote, *file, renames)
 	}
 	if err != nil {
 		return fmt.Errorf("import: %w", err)
@@ -50,11 +59,12 @@ func runImport(args []string) error {
 }
 
 // importTo sends the data to a running node as a client does.
-func importTo(remote backup.Remote, file string) error {
+func importTo(remote backup.Remote, file string, renames redisdir.Renames) error {
 	source, err := redisdir.At(file)
 	if err != nil {
 		return err
 	}
+	source.Renames = renames
 	c, err := client.Dial(remote, importDialMax)
 	if err != nil {
 		return err
@@ -91,7 +101,7 @@ func importTo(remote backup.Remote, file string) error {
 
 // importInto has a node begin with the file, as a first start does that finds it in its directory. If it is interrupted, the next start there begins
 // with an empty directory.
-func importInto(dir, file string) error {
+func importInto(dir, file string, renames redisdir.Renames) error {
 	if datadir.Holds(dir) {
 		return fmt.Errorf("%s holds data already; start its server and use --to", dir)
 	}
@@ -104,7 +114,11 @@ func importInto(dir, file string) error {
 	if err != nil {
 		return err
 	}
-	set, _, err := conf.Load([]string{"--dir", dir, "--port", "0", "--raft-port", port, "--unixsocket", filepath.Join(door, "socket"), "--unixsocketperm", "600", "--ballast-size", "0"}, strings.NewReader(""))
+	args := []string{"--dir", dir, "--port", "0", "--raft-port", port, "--unixsocket", filepath.Join(door, "socket"), "--unixsocketperm", "600", "--ballast-size", "0"}
+	for renamed, usual := range renames {
+		args = append(args, "--rename-command", usual, renamed)
+	}
+	set, _, err := conf.Load(args, strings.NewReader(""))
 	if err != nil {
 		return err
 	}

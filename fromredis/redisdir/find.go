@@ -22,8 +22,9 @@ type Names struct {
 
 // Source is the data to read.
 type Source struct {
-	Path  string // what a person would call it: the file, or the folder of the append-only file
-	parts []part
+	Path    string  // what a person would call it: the file, or the folder of the append-only file
+	Renames Renames // of the server that wrote it
+	parts   []part
 
 	// What ReadKeys has read:
 	report    Report

@@ -3,6 +3,7 @@ package redisdir
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -11,6 +12,9 @@ import (
 
 // pieceBytes is how much of a collection one command holds: a request of the log has a largest size.
 const pieceBytes = 1 << 20
+
+// wholeStreamMax is the size up to which a stream is one command. It is larger, since a command adds only one entry.
+const wholeStreamMax = 16 << 20
 
 // Files have their keys in the order of a hash table. To store keys in that order costs twice as much as by name, since each goes to another place in memory.
 // So they are sorted, many at a time.
@@ -53,6 +57,9 @@ func (r *reader) key(k rdb.Key) error {
 		}
 		return r.emit(Command{k.DB, args})
 	case rdb.Stream:
+		if sizeOf(v) > wholeStreamMax {
+			return r.entries(k)
+		}
 		return r.whole(k)
 	}
 	if sizeOf(v) <= pieceBytes {
@@ -66,11 +73,34 @@ func (r *reader) whole(k rdb.Key) error {
 	return r.emit(Command{k.DB, [][]byte{[]byte("RESTORE"), k.Name, decimal(k.Deadline), rdb.AppendPlainDump(nil, k.Value), []byte("REPLACE"), []byte("ABSTTL")}})
 }
 
+// entries makes a large stream: RESTORE brings all but its entries, which are then added one by one.
+func (r *reader) entries(k rdb.Key) error {
+	s, bare := k.Value.Stream, *k.Value.Stream
+	bare.Entries, bare.First, bare.Last, bare.Added = nil, rdb.StreamID{}, rdb.StreamID{}, 0
+	if err := r.whole(rdb.Key{DB: k.DB, Name: k.Name, Value: &rdb.Value{Type: rdb.Stream, Stream: &bare}}); err != nil {
+		return err
+	}
+	text := func(id rdb.StreamID) []byte { return fmt.Appendf(nil, "%d-%d", id.Millis, id.Seq) }
+	for _, e := range s.Entries {
+		if err := r.emit(Command{k.DB, append([][]byte{[]byte("XADD"), k.Name, text(e.ID)}, e.Pairs...)}); err != nil {
+			return err
+		}
+	}
+	added := decimal(max(int64(s.Added), int64(len(s.Entries))))
+	if err := r.emit(Command{k.DB, [][]byte{[]byte("XSETID"), k.Name, text(s.Last), []byte("ENTRIESADDED"), added}}); err != nil {
+		return err
+	}
+	return r.deadline(k)
+}
+
 // pieces makes a large collection by several commands.
 func (r *reader) pieces(k rdb.Key) error {
 	v := k.Value
 	p := piece{r: r, k: k}
-	var err error
+	err := r.emit(Command{k.DB, [][]byte{[]byte("DEL"), k.Name}}) // the pieces would be added to a key of that name
+	if err != nil {
+		return err
+	}
 	switch v.Type {
 	case rdb.List:
 		p.command = "RPUSH"
@@ -112,6 +142,10 @@ func (r *reader) pieces(k rdb.Key) error {
 			return err
 		}
 	}
+	return r.deadline(k)
+}
+
+func (r *reader) deadline(k rdb.Key) error {
 	if k.Deadline == 0 {
 		return nil
 	}
@@ -163,6 +197,23 @@ func sizeOf(v *rdb.Value) (n int) {
 	}
 	for _, m := range v.ZSet {
 		n += len(m.Name) + 16
+	}
+	if v.Stream != nil {
+		n += sizeOfStream(v.Stream)
+	}
+	return n
+}
+
+func sizeOfStream(s *rdb.StreamValue) (n int) {
+	const head = 40 // of an entry, a group, a consumer or a pending entry
+	for _, e := range s.Entries {
+		n += head + int(Size(e.Pairs))
+	}
+	for _, g := range s.Groups {
+		n += head*(1+len(g.Pending)) + len(g.Name)
+		for _, c := range g.Consumers {
+			n += head + len(c.Name)
+		}
 	}
 	return n
 }

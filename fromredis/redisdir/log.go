@@ -5,15 +5,32 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"os"
 	"strconv"
 	"strings"
 )
 
-// Limits of one command of an append-only file, as redis-server has them.
+// Limits of an append-only file.
 const (
-	argumentsMax = 1 << 20
-	argumentMax  = 512 << 20
+	lengthMax  = math.MaxInt32 // arguments of a command, and bytes of an argument
+	commandMax = 1 << 30       // Size of a command: client-query-buffer-limit of redis-server
+	heldMax    = 4 << 20       // Size of the commands of a transaction that are kept in memory until its EXEC
 )
+
+// argumentBytes is about what an argument takes in memory beside its text.
+const argumentBytes = 32
+
+// Size returns about how many bytes a command takes in memory.
+func Size(args [][]byte) (n int64) {
+	for _, a := range args {
+		n += int64(len(a)) + argumentBytes
+	}
+	return n
+}
+
+// ErrLarge: the input does not fit into the memory that it may take.
+var ErrLarge = errors.New("a command, a transaction or a key is too large")
 
 // ErrFormat: these bytes cannot be a command.
 var ErrFormat = errors.New("this is no command of an append-only file")
@@ -25,6 +42,13 @@ func (r *reader) log(p part, in *bufio.Reader, at func() int64) error {
 	for {
 		begins := at()
 		args, err := ReadCommand(in)
+		if err == nil && r.heldBytes > heldMax {
+			if err = r.findExec(p, begins); err == nil {
+				if err := r.release(); err != nil {
+					return fmt.Errorf("%s, at byte %d: %w", p.path, begins, err)
+				}
+			}
+		}
 		switch {
 		case errors.Is(err, io.EOF) && !r.multi:
 			return nil
@@ -33,7 +57,7 @@ func (r *reader) log(p part, in *bufio.Reader, at func() int64) error {
 				return fmt.Errorf("%s ends at byte %d in the middle of a command, and it is not the last part", p.path, begins)
 			}
 			r.report.CutOff = fmt.Sprintf("%s, at byte %d", p.path, begins)
-			r.multi, r.held = false, nil
+			r.multi, r.held, r.heldBytes = false, nil, 0
 			return nil
 		case err != nil:
 			return fmt.Errorf("%s, at byte %d: %w; redis-check-aof --fix cuts the file there", p.path, begins, err)
@@ -47,9 +71,38 @@ func (r *reader) log(p part, in *bufio.Reader, at func() int64) error {
 	}
 }
 
+// findExec reads ahead from a place inside a transaction, and returns nil if the transaction has an EXEC. Its commands need not be kept in memory then.
+func (r *reader) findExec(p part, from int64) error {
+	f, err := os.Open(p.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	in := bufio.NewReaderSize(io.NewSectionReader(f, from, math.MaxInt64-from), stepBytes)
+	for {
+		args, err := ReadCommand(in)
+		if err != nil || args != nil && r.renames.Undo(args) == "EXEC" {
+			return err
+		}
+	}
+}
+
+// release passes on the commands of a transaction that is known to be whole. Those that follow are passed on at once.
+func (r *reader) release() error {
+	held := r.held
+	r.multi, r.held, r.heldBytes = false, nil, 0
+	for _, c := range held {
+		if err := r.emit(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // command keeps track of SELECT and MULTI, and passes on all other commands.
 func (r *reader) command(args [][]byte) error {
-	switch strings.ToUpper(string(args[0])) {
+	name := r.renames.Undo(args)
+	switch name {
 	case "SELECT":
 		if len(args) != 2 {
 			return ErrFormat
@@ -61,25 +114,25 @@ func (r *reader) command(args [][]byte) error {
 		r.multi = true
 		return nil
 	case "EXEC":
-		r.multi = false
-		for _, c := range r.held {
-			if err := r.emit(c); err != nil {
-				return err
-			}
-		}
-		r.held = nil
+		return r.release()
+	}
+	if args = Translate(name, args); args == nil {
 		return nil
 	}
 	c := Command{r.db, args}
 	if r.multi {
 		r.held = append(r.held, c)
+		r.heldBytes += Size(args)
 		return nil
 	}
 	return r.emit(c)
 }
 
 // ReadCommand reads one command. It returns nil for a comment, such as a time, and io.EOF if the input ends before the first byte.
-func ReadCommand(in *bufio.Reader) ([][]byte, error) {
+func ReadCommand(in *bufio.Reader) ([][]byte, error) { return ReadCommandWithin(commandMax, in) }
+
+// ReadCommandWithin is ReadCommand for a command whose Size may be room at most. It returns ErrLarge before it reads the argument that is too much.
+func ReadCommandWithin(room int64, in *bufio.Reader) ([][]byte, error) {
 	first, err := in.ReadByte()
 	if err != nil {
 		return nil, err
@@ -88,7 +141,7 @@ func ReadCommand(in *bufio.Reader) ([][]byte, error) {
 		_, err := in.ReadSlice('\n')
 		return nil, unexpected(err)
 	}
-	n, err := readLength(in, first, '*', argumentsMax)
+	n, err := readLength(in, first, '*')
 	if err != nil {
 		return nil, err
 	}
@@ -98,9 +151,12 @@ func ReadCommand(in *bufio.Reader) ([][]byte, error) {
 		if err != nil {
 			return nil, unexpected(err)
 		}
-		size, err := readLength(in, first, '$', argumentMax)
+		size, err := readLength(in, first, '$')
 		if err != nil {
 			return nil, err
+		}
+		if room -= int64(size) + argumentBytes; room < 0 {
+			return nil, ErrLarge
 		}
 		arg, err := readArgument(in, size)
 		if err != nil {
@@ -136,7 +192,7 @@ func readArgument(in *bufio.Reader, size int) ([]byte, error) {
 	return arg, nil
 }
 
-func readLength(in *bufio.Reader, first, mark byte, most int) (int, error) {
+func readLength(in *bufio.Reader, first, mark byte) (int, error) {
 	if first != mark {
 		return 0, ErrFormat
 	}
@@ -148,7 +204,7 @@ func readLength(in *bufio.Reader, first, mark byte, most int) (int, error) {
 		return 0, unexpected(err)
 	}
 	n, err := strconv.Atoi(strings.TrimSuffix(strings.TrimSuffix(string(line), "\n"), "\r"))
-	if err != nil || n < 0 || n > most {
+	if err != nil || n < 0 || n > lengthMax {
 		return 0, ErrFormat
 	}
 	return n, nil

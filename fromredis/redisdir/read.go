@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strconv"
 
@@ -36,22 +37,25 @@ const modulesMax = 10
 
 // reader reads one source.
 type reader struct {
-	now      int64
-	emit     func(Command) error
-	direct   *Keys // gets the keys of RDB files; nil if emit gets commands that make them
-	progress func(Report)
-	report   Report
-	keys     []rdb.Key // of a dump, read and not given yet: see later
-	bytes    int       // that they take, about
-	multi    bool      // inside a transaction of an append-only file
-	held     []Command
-	db       int
+	now       int64
+	emit      func(Command) error
+	direct    *Keys // gets the keys of RDB files; nil if emit gets commands that make them
+	progress  func(Report)
+	report    Report
+	keys      []rdb.Key // of a dump, read and not given yet: see later
+	bytes     int       // that they take, about
+	multi     bool      // inside a transaction of an append-only file
+	held      []Command
+	heldBytes int64 // their Size
+	db        int
+	renames   Renames
+	limits    rdb.FileLimits
 }
 
 // Read reads the source from its beginning to its end and gives it to emit, command by command. now is the time in Unix milliseconds: keys whose deadline has
 // passed are left out. progress is told from time to time. An error names the file and the position.
 func (s *Source) Read(now int64, progress func(Report), emit func(Command) error) (Report, error) {
-	r := reader{now: now, emit: emit, progress: progress, report: s.report}
+	r := reader{now: now, emit: emit, progress: progress, report: s.report, renames: s.Renames}
 	for _, c := range s.functions {
 		if err := emit(c); err != nil {
 			return r.report, err
@@ -180,10 +184,25 @@ func (r *reader) part(p part) error {
 
 // ReadDump reads an RDB file that a server sends to its replica, and nothing behind it. Keys whose deadlines have passed are among the rest: that server will
 // tell when they end. progress is told from time to time.
-func ReadDump(in *bufio.Reader, progress func(Report), emit func(Command) error) (Report, error) {
+//
+// A string may have most bytes, and a key with its elements keyStrings times as much. More is ErrLarge.
+func ReadDump(in *bufio.Reader, most int64, progress func(Report), emit func(Command) error) (Report, error) {
 	r := reader{emit: emit, progress: progress}
+	r.limits = rdb.FileLimits{String: uint64(most), Key: keyStrings * uint64(min(most, math.MaxInt64/keyStrings))}
 	err := r.dump(in)
+	if errors.Is(err, rdb.ErrLimit) {
+		err = fmt.Errorf("%w: %w", ErrLarge, err)
+	}
 	return r.report, err
+}
+
+// keyStrings is how many of the longest strings a key may hold. A collection may be larger than a command, since it is passed on in pieces.
+const keyStrings = 4
+
+// Unreadable reports whether an error of ReadDump is about the content of the dump, so that another dump of the same data would fail too. A dump that
+// was cut off looks the same: the caller has to know whether its input has failed.
+func Unreadable(err error) bool {
+	return errors.Is(err, rdb.ErrCorrupt) || errors.Is(err, rdb.ErrVersion) || errors.Is(err, rdb.ErrModule)
 }
 
 // progressKeys are read of a dump between two calls of progress.
@@ -203,7 +222,7 @@ func (r *reader) dump(in *bufio.Reader) error {
 		},
 		Function: func(code []byte) error {
 			r.report.Functions++
-			return r.emit(Command{0, [][]byte{[]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), code}})
+			return r.emit(Command{0, loadFunction(code)})
 		},
 		Aux: func(name, value []byte) error {
 			switch string(name) {
@@ -219,7 +238,7 @@ func (r *reader) dump(in *bufio.Reader) error {
 		Module: func(db int, name []byte) error {
 			r.report.Passed++
 			if len(r.report.Modules) < modulesMax {
-				r.report.Modules = append(r.report.Modules, string(name))
+				r.report.Modules = append(r.report.Modules, string(name[:min(len(name), nameMax)]))
 			}
 			return nil
 		},
@@ -232,7 +251,7 @@ func (r *reader) dump(in *bufio.Reader) error {
 			return r.direct.String(db, name, deadline, value)
 		}
 	}
-	if err := rdb.ReadFile(in, visit); err != nil {
+	if err := rdb.ReadFileWithin(r.limits, in, visit); err != nil {
 		return err
 	}
 	return r.sorted()

@@ -191,7 +191,7 @@ func TestPieces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := map[string]int{"RPUSH": 3000, "HSET": 6000, "PEXPIREAT": 1, "HPEXPIREAT": 3 * 4}; fmt.Sprint(counts) != fmt.Sprint(want) {
+	if want := map[string]int{"DEL": 0, "RPUSH": 3000, "HSET": 6000, "PEXPIREAT": 1, "HPEXPIREAT": 3 * 4}; fmt.Sprint(counts) != fmt.Sprint(want) {
 		t.Errorf("%v, want %v", counts, want)
 	}
 }

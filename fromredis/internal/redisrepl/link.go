@@ -3,6 +3,7 @@ package redisrepl
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -21,7 +22,14 @@ const (
 	dialMax     = 10 * time.Second
 	writeMax    = 10 * time.Second // for a few bytes
 	markBytes   = 40               // that end a copy of unknown length
+	answerMax   = 1024             // bytes of an answer that are kept
 )
+
+// valkeyVersion is what the follower says of itself to Valkey, which picks the format of the copy by it. Only that of 9.0 holds deadlines of fields.
+const valkeyVersion = "9.0.0"
+
+// ErrUnreadable: the copy has arrived, and holds something that cannot be read here.
+var ErrUnreadable = errors.New("the copy cannot be read")
 
 // Source is a server to follow.
 type Source struct {
@@ -30,6 +38,8 @@ type Source struct {
 	TLS            *tls.Config   // nil: plain
 	Port           int           // at which the follower serves clients, for the server's INFO
 	Silence        time.Duration // after which the link counts as dead
+	Most           int64         // bytes that a command, a transaction or a string may take in memory; more is redisdir.ErrLarge
+	Renames        redisdir.Renames
 }
 
 // Place is a position in the replication stream of a server.
@@ -67,6 +77,7 @@ func Dial(ctx context.Context, from Source) (*Link, error) {
 	}
 	l := &Link{conn: conn, silence: from.Silence}
 	l.Stream = NewStream(patient{l}, 0, 0)
+	l.most, l.renames = from.Most, from.Renames
 	context.AfterFunc(ctx, l.Close)
 	if err := l.introduce(from); err != nil {
 		l.Close()
@@ -105,7 +116,13 @@ func (l *Link) introduce(from Source) error {
 	if _, err := l.ask("REPLCONF", "listening-port", strconv.Itoa(from.Port)); err != nil {
 		return err
 	}
-	_, err := l.ask("REPLCONF", "capa", "eof", "capa", "psync2")
+	if _, err := l.ask("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
+		return err
+	}
+	_, err := l.ask("REPLCONF", "version", valkeyVersion)
+	if errors.As(err, new(ErrRefused)) { // Redis does not know the option
+		return nil
+	}
 	return err
 }
 
@@ -142,7 +159,7 @@ func (l *Link) answer() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		text := strings.TrimSpace(string(line))
+		text := strings.TrimSpace(string(line[:min(len(line), answerMax)]))
 		if strings.HasPrefix(text, "-") {
 			return text, ErrRefused(text[1:])
 		}
@@ -165,7 +182,7 @@ func (l *Link) Sync(from Place, db uint32) (at Place, whole bool, err error) {
 	}
 	words := strings.Fields(answer)
 	switch {
-	case words[0] == "+CONTINUE" && from.History != "":
+	case words[0] == "+CONTINUE" && from.History != "" && (len(words) == 1 || len(words[1]) == markBytes):
 		if len(words) > 1 {
 			from.History = words[1]
 		}
@@ -193,7 +210,10 @@ func (l *Link) Copy(at Place, progress func(redisdir.Report), emit func(redisdir
 		return redisdir.Report{}, fmt.Errorf("%w: %.100q is in front of the copy", errStream, head)
 	}
 	begins := l.read()
-	report, err := redisdir.ReadDump(l.in, progress, emit)
+	report, err := redisdir.ReadDump(l.in, l.most, progress, emit)
+	if redisdir.Unreadable(err) && !l.from.failed {
+		err = fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
 	if err != nil {
 		return report, fmt.Errorf("at byte %d of the copy: %w", l.read()-begins, err)
 	}

@@ -28,14 +28,7 @@ type Step struct {
 	Asks     bool // the server wants to be told at once when the step is done
 }
 
-// transactionMax is how many commands a transaction may have, as they are kept until its end.
-const transactionMax = 1 << 20
-
-// Errors of a stream that cannot be followed.
-var (
-	errStream      = errors.New("the stream is not one of commands")
-	errTransaction = fmt.Errorf("a transaction has more than %d commands", transactionMax)
-)
+var errStream = errors.New("the stream is not one of commands")
 
 // Stream reads the steps of a stream.
 type Stream struct {
@@ -43,24 +36,29 @@ type Stream struct {
 	from *counting
 	base uint64 // place minus the bytes read
 	db   uint32
+
+	most    int64 // see Source.Most
+	renames redisdir.Renames
 }
 
 // counting counts what was read.
 type counting struct {
 	io.Reader
-	n uint64
+	n      uint64
+	failed bool // the input has ended, or cannot be read
 }
 
 func (c *counting) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	c.n += uint64(n)
+	c.failed = c.failed || err != nil
 	return n, err
 }
 
 // NewStream begins at a place where a database is selected.
 func NewStream(in io.Reader, place uint64, db uint32) *Stream {
 	from := &counting{Reader: in}
-	return (&Stream{in: bufio.NewReaderSize(from, bufferBytes), from: from}).at(place, db)
+	return (&Stream{in: bufio.NewReaderSize(from, bufferBytes), from: from, most: math.MaxInt64}).at(place, db)
 }
 
 // at sets the place of the next byte.
@@ -81,9 +79,9 @@ func (s *Stream) More() bool { return s.in.Buffered() > 0 }
 // Next reads a step. The commands are the caller's.
 func (s *Stream) Next() (Step, error) {
 	step := Step{From: s.Place()}
-	inside := false
+	inside, room := false, s.most
 	for {
-		args, err := redisdir.ReadCommand(s.in)
+		args, err := redisdir.ReadCommandWithin(room, s.in)
 		switch {
 		case errors.Is(err, redisdir.ErrFormat):
 			return step, fmt.Errorf("%w: at place %d", errStream, s.Place())
@@ -93,21 +91,20 @@ func (s *Stream) Next() (Step, error) {
 			return step, errStream
 		}
 		done := !inside
-		switch strings.ToUpper(string(args[0][:min(len(args[0]), 16)])) {
+		room -= redisdir.Size(args)
+		switch name := s.renames.Undo(args); name {
 		case "SELECT":
 			err = s.selected(args)
 		case "MULTI":
 			inside, done = true, false
 		case "EXEC":
 			done = true
-		case "PING":
 		case "REPLCONF":
 			step.Asks = step.Asks || len(args) > 1 && strings.EqualFold(string(args[1]), "GETACK")
 		default:
-			if len(step.Commands) == transactionMax {
-				return step, errTransaction
+			if args = redisdir.Translate(name, args); args != nil {
+				step.Commands = append(step.Commands, redisdir.Command{DB: int(s.db), Args: args})
 			}
-			step.Commands = append(step.Commands, redisdir.Command{DB: int(s.db), Args: args})
 		}
 		if err != nil || done {
 			step.To, step.DB = s.Place(), s.db

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
@@ -79,4 +80,17 @@ func FuzzStream(f *testing.F) {
 			t.Errorf("%d steps, %v", len(list), err)
 		}
 	})
+}
+
+func TestTransactionWithoutEnd(t *testing.T) {
+	s := NewStream(strings.NewReader(strings.Repeat(redistest.Commands("SET a 1"), 100)+strings.Repeat(redistest.Commands("MULTI", "SET a 1"), 100)), 0, 0)
+	s.most = 1000
+	for range 100 {
+		if _, err := s.Next(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := s.Next(); !errors.Is(err, redisdir.ErrLarge) {
+		t.Errorf("%v, want ErrLarge", err)
+	}
 }

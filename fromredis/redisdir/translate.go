@@ -1,0 +1,95 @@
+package redisdir
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Servers log some commands that no client could send in that form. This file turns them into commands of clients. The list is from the sources of
+// Redis 8.6 and Valkey 9.1:
+//
+//	PFCOUNT                             dropped: it only caches its result in the key
+//	PING, REPLCONF                      dropped: they belong to a replication link
+//	CLUSTER SETSLOT, CLUSTER SYNCSLOTS  dropped: they change who owns a slot, and no key
+//	RESTORE-ASKING                      RESTORE
+//	XADD, XTRIM with = and LIMIT        without LIMIT: the server has replaced ~ by the exact result, and left LIMIT standing
+//	FUNCTION LOAD engine name ... code  the form of the candidates of Redis 7.0: engine and name move into the code
+//
+// TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they stay as they are, and the receiver refuses them.
+
+// Renames maps the names that rename-command gave to commands, in capitals, to their usual names. A server logs a command by the name that the client used.
+type Renames map[string]string
+
+// Add notes a line of rename-command. A command without a new name is disabled, and never logged.
+func (r Renames) Add(usual, renamed string) {
+	if renamed != "" {
+		r[strings.ToUpper(renamed)] = strings.ToUpper(usual)
+	}
+}
+
+// nameMax is how many bytes of a command's name are compared.
+const nameMax = 1024
+
+// Undo gives a command its usual name, and returns that name in capitals.
+func (r Renames) Undo(args [][]byte) string {
+	name := strings.ToUpper(string(args[0][:min(len(args[0]), nameMax)]))
+	if usual, ok := r[name]; ok {
+		name, args[0] = usual, []byte(usual)
+	}
+	return name
+}
+
+// Translate returns a logged command as a client would send it, or nil if it changes no data. name is the result of Renames.Undo. It may change args.
+func Translate(name string, args [][]byte) [][]byte {
+	switch name {
+	case "PFCOUNT", "PING", "REPLCONF":
+		return nil
+	case "CLUSTER":
+		if is(args, 1, "SETSLOT") || is(args, 1, "SYNCSLOTS") {
+			return nil
+		}
+	case "RESTORE-ASKING":
+		args[0] = []byte("RESTORE")
+	case "XADD", "XTRIM":
+		return withoutLimit(args)
+	case "FUNCTION":
+		if len(args) >= 5 && is(args, 1, "LOAD") && is(args, 2, "LUA") {
+			return loadFunction(fmt.Appendf(nil, "#!lua name=%s\n%s", args[3], args[len(args)-1]))
+		}
+	}
+	return args
+}
+
+func is(args [][]byte, i int, word string) bool {
+	return i < len(args) && bytes.EqualFold(args[i], []byte(word))
+}
+
+func loadFunction(code []byte) [][]byte {
+	return [][]byte{[]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), code}
+}
+
+// withoutLimit removes LIMIT from the options of XADD or XTRIM. They end at the id; behind it LIMIT may be the name of a field.
+func withoutLimit(args [][]byte) [][]byte {
+	for i := 2; i+1 < len(args); {
+		switch {
+		case is(args, i, "LIMIT"):
+			args = slices.Delete(args, i, i+2)
+		case is(args, i, "NOMKSTREAM"), is(args, i, "KEEPREF"), is(args, i, "DELREF"), is(args, i, "ACKED"):
+			i++
+		case is(args, i, "IDMPAUTO"):
+			i += 2
+		case is(args, i, "IDMP"):
+			i += 3
+		case is(args, i, "MAXLEN"), is(args, i, "MINID"):
+			if is(args, i+1, "=") || is(args, i+1, "~") {
+				i++
+			}
+			i += 2
+		default:
+			return args
+		}
+	}
+	return args
+}

@@ -1,0 +1,41 @@
+package rdb
+
+import (
+	"fmt"
+	"math"
+)
+
+// FileLimits bound the memory that reading a file takes. A key is in memory as a whole before the visitor gets it. A limit of 0 is none.
+type FileLimits struct {
+	String uint64 // bytes of one string, after decompression
+	Key    uint64 // bytes of one key with all its elements, as they lie in memory
+}
+
+// elementBytes is about what an element takes in memory beside its text.
+const elementBytes = 64
+
+// budget counts the memory of the key that is being read. The zero value has no limits.
+type budget struct {
+	limits FileLimits
+	used   uint64
+}
+
+// spend counts n bytes before they are allocated.
+func (b *budget) spend(n uint64) error {
+	if b.limits.Key == 0 {
+		return nil
+	}
+	if n > b.limits.Key-b.used {
+		return fmt.Errorf("%w: it takes more than %d bytes of memory", ErrLimit, b.limits.Key)
+	}
+	b.used += n
+	return nil
+}
+
+// spendString counts a string of n bytes.
+func (b *budget) spendString(n uint64) error {
+	if b.limits.String > 0 && n > b.limits.String {
+		return fmt.Errorf("%w: a string has %d bytes, and the limit is %d", ErrLimit, n, b.limits.String)
+	}
+	return b.spend(min(n, math.MaxInt64) + elementBytes)
+}
