@@ -140,7 +140,7 @@ func (s *stopped) begin() error {
 		Incarnate: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
 		Now:       s.core.LogTime,
 		Seed:      rand.Uint64, // for the nonce of the request for an incarnation
-		Settled:   func(*replica.Batch[struct{}], error) {},
+		Decided:   func(*replica.Batch[struct{}], error) {},
 	})
 	defer b.Close()
 	s.core.batcher.Store(b)

@@ -76,7 +76,7 @@ func radiusStores(at int) func(argv [][]byte) bool {
 }
 
 // places returns the matches, sorted and limited to the count.
-func (q *geoQuery) places() []keyspace.Place {
+func (q *geoQuery) places() []keyspace.Location {
 	if !q.exists {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (q *geoQuery) places() []keyspace.Place {
 	list := keyspace.Near(q.z, q.area(), limit)
 	if q.sort != 0 {
 		q.view.Apart(func() {
-			slices.SortStableFunc(list, func(a, b keyspace.Place) int { return q.sort * cmp.Compare(a.Distance, b.Distance) })
+			slices.SortStableFunc(list, func(a, b keyspace.Location) int { return q.sort * cmp.Compare(a.Distance, b.Distance) })
 		})
 	}
 	if q.count > 0 && q.count < int64(len(list)) {

@@ -69,7 +69,7 @@ type choice struct {
 	bytes   int64
 }
 
-// Choose picks keys that free the number of bytes asked for, or fewer if there are not enough. It does not pick them again until Settled is
+// Choose picks keys that free the number of bytes asked for, or fewer if there are not enough. It does not pick them again until Release is
 // called for them. It needs the store's read lock.
 func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
 	c := choice{Evictor: e, space: s, o: o, decay: s.Uses.load().DecayMinutes, chance: rng{o.Seed}, view: s.Store.View()}
@@ -95,8 +95,8 @@ func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
 	return c.victims
 }
 
-// Settled forgets victims whose request was applied, or never will be.
-func (e *Evictor) Settled(victims []Victim) {
+// Release forgets victims whose request was applied, or never will be.
+func (e *Evictor) Release(victims []Victim) {
 	for _, v := range victims {
 		delete(e.chosen, v.Ref)
 	}

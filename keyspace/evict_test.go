@@ -94,7 +94,7 @@ func TestChooseReachesAll(t *testing.T) {
 		if more := r.choose(e, p, 99, 1); len(more) != 0 {
 			t.Errorf("%v takes %s, which goes already", p, victimNames(more))
 		}
-		e.Settled(all[:1])
+		e.Release(all[:1])
 		if again := r.choose(e, p, 99, 2); len(again) != 1 || victimNames(again) != victimNames(all[:1]) {
 			t.Errorf("%v takes %s, want %s, which did not go", p, victimNames(again), victimNames(all[:1]))
 		}
@@ -110,7 +110,7 @@ func TestChooseStopsWhenEnough(t *testing.T) {
 		if len(one) != 1 {
 			t.Fatalf("%v takes %d keys for a byte", p, len(one))
 		}
-		e.Settled(one)
+		e.Release(one)
 		three := e.Choose(r.space, EvictOptions{Policy: p, Samples: 5, Now: day, Bytes: one[0].Bytes*2 + 1, Max: 100})
 		if len(three) != 3 {
 			t.Errorf("%v takes %d keys for the bytes of two and one more", p, len(three))

@@ -5,8 +5,8 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Place is a member of a sorted set whose scores are points on the earth.
-type Place struct {
+// Location is a member of a sorted set whose scores are points on the earth.
+type Location struct {
 	Scored
 	At       geo.Point
 	Distance float64 // from the centre of the search, in meters
@@ -14,7 +14,7 @@ type Place struct {
 
 // Near returns the members of a sorted set in an area, in the order in which Redis finds them. It stops after limit members; 0 means no limit.
 // The names alias the collection.
-func Near(c mvcc.Collection, area *geo.Area, limit int64) (list []Place) {
+func Near(c mvcc.Collection, area *geo.Area, limit int64) (list []Location) {
 	full := func() bool { return limit > 0 && int64(len(list)) >= limit }
 	for _, r := range area.Ranges() {
 		if full() {
@@ -29,7 +29,7 @@ func Near(c mvcc.Collection, area *geo.Area, limit int64) (list []Place) {
 			score := mvcc.MajorScore(e.Major)
 			at := geo.At(score)
 			if distance, ok := area.Contains(at); ok {
-				list = append(list, Place{Scored{e.Name, score}, at, distance})
+				list = append(list, Location{Scored{e.Name, score}, at, distance})
 			}
 			left--
 			return left > 0 && !full()

@@ -192,7 +192,7 @@ func (g *Group) run() {
 		g.Staleness()
 		g.board.Show(g.Alarms())
 		g.Asked()
-		if g.settle() {
+		if g.register() {
 			timer.Reset(roundEvery)
 		} else {
 			timer.Reset(roundEverySoon)
@@ -200,8 +200,8 @@ func (g *Group) run() {
 	}
 }
 
-// settle brings the log, the membership and the file MEMBERS up to date with what this node is. It tells whether all of them are.
-func (g *Group) settle() bool {
+// register brings the log, the membership and the file MEMBERS up to date with what this node is. It tells whether all of them are.
+func (g *Group) register() bool {
 	role := g.role()
 	if role == 0 || !g.Ready() {
 		return false

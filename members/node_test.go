@@ -119,7 +119,7 @@ func (p place) open(t *testing.T, options ...string) *node {
 		Now:       n.Clock.Estimate,
 		Seed:      rand.Uint64,
 		NewLocal:  func() *sm.Local { return &sm.Local{} },
-		Settled:   settled,
+		Decided:   settled,
 	})
 	n.Start(rep, machine)
 	close(n.opened)

@@ -224,12 +224,12 @@ func (k *collection) older(p *elementPast) uint32 {
 	return 0
 }
 
-// settle notes that the past of the change at to is gone. It returns a row that is no longer needed, if there is one: the deletion that was
+// rebase notes that the past of the change at to is gone. It returns a row that is no longer needed, if there is one: the deletion that was
 // the base before.
 //
 // The row of the newest such change stays, even if it is a deletion. A start may find no other row that tells the key's mod revision and
 // version.
-func (k *collection) settle(to Revision, seq uint64, deletes bool) (row Revision) {
+func (k *collection) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
 	if k.base().Compare(to) > 0 { // a start has settled a newer change before
 		if deletes {
 			return to
@@ -255,7 +255,7 @@ func (b *Batch) freeElementPast(ref uint32) {
 	if p.flags&pastAbsent == 0 {
 		b.remove('r', p.from())
 	}
-	if row := k.settle(Revision{p.toMain, p.toSub}, p.seq, p.flags&pastEnds != 0); !row.IsZero() {
+	if row := k.rebase(Revision{p.toMain, p.toSub}, p.seq, p.flags&pastEnds != 0); !row.IsZero() {
 		b.remove('r', row)
 	}
 	if k.past == ref {

@@ -27,7 +27,7 @@ package mvcc
 //     the elements follow the id, in O(1) for any number of them. SetAttr and Move work unchanged.
 //   - An element's record (put or removed) names the collection and has the number of the change, which is part of the
 //     key's version. The newest record of a collection stays, even a removal, since a start may find nothing
-//     else that tells the key's mod revision and version: see collection.settle.
+//     else that tells the key's mod revision and version: see collection.rebase.
 //   - Memory has the live elements, in ranked trees (by hash of the name, by score, by place), and one list for each
 //     collection, newest first, with the pasts of all elements that were superseded or removed. The state at R is
 //     made of both: see collection.

@@ -166,7 +166,7 @@ func (x *index) replayRun(run *elementRun) {
 		if !o.at.IsZero() || rev.Main > x.compacted {
 			x.endVersion(run.handle, k, o.at, o.size, rev, false)
 			x.elementPast(k.past).cell = run.cell
-		} else if row := k.settle(rev, k.changes, false); !row.IsZero() {
+		} else if row := k.rebase(rev, k.changes, false); !row.IsZero() {
 			x.stale = append(x.stale, row)
 		}
 		k.modMain, k.modSub = rev.Main, rev.Sub
@@ -231,7 +231,7 @@ func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
 	case rev.Main > x.compacted:
 		x.endElement(handle, k, nil, rev, deletes)
 	default:
-		if row := k.settle(rev, r.changes, deletes); !row.IsZero() {
+		if row := k.rebase(rev, r.changes, deletes); !row.IsZero() {
 			x.stale = append(x.stale, row)
 		}
 	}

@@ -10,7 +10,7 @@ type sought struct {
 	major  uint64
 	name   []byte // a copy, since names handed in may alias what changes
 	had    bool   // it is there
-	place  ranked.Place
+	place  ranked.Spot
 }
 
 // seekElement looks for an element by name or, where that is not hashed, by major and name.

@@ -29,8 +29,8 @@ type Batch[L any] struct {
 	sealed  bool          // header and entry are valid
 	opened  time.Duration // when its first request or rider was added
 	sent    time.Duration // when it was first proposed
-	pinned  bool          // being applied: from now on only Applied settles it
-	settled bool
+	pinned  bool          // being applied: from now on only Applied decides it
+	decided bool
 	fate    error       // fate of a batch that was given up
 	ended   func(error) // called with the fate of each attempt; made once per object
 }
@@ -87,6 +87,6 @@ func (b *Batch[L]) reset() {
 	b.Body, b.entry = b.Body[:0], b.entry[:0]
 	b.Requests, b.Riders, b.Local, b.header = 0, 0, none, Header{}
 	b.attempts = attempts{}
-	b.sealed, b.pinned, b.settled = false, false, false
+	b.sealed, b.pinned, b.decided = false, false, false
 	b.opened, b.sent = 0, 0
 }

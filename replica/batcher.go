@@ -28,7 +28,7 @@ const (
 	freeMax        = 8                // batches kept for reuse
 )
 
-// Errors that settle a batch.
+// Errors that decide a batch.
 var (
 	// ErrNotApplied: the batch was never proposed, or all its proposals definitely
 	// failed. It will never be applied.
@@ -37,7 +37,7 @@ var (
 	ErrReplyLost = errors.New("replica: batch applied, replies lost in a snapshot")
 )
 
-// BatcherOptions connect a Batcher with its surroundings. Seal, Incarnate, Now, Seed and Settled have no defaults.
+// BatcherOptions connect a Batcher with its surroundings. Seal, Incarnate, Now, Seed and Decided have no defaults.
 type BatcherOptions[L any] struct {
 	Window int // batches in flight; more than one makes batches smaller, and throughput lower
 	// Overlap is the number of requests that are worth a commit of their own. An open batch of that size is not held for more requests (see Gather).
@@ -55,11 +55,11 @@ type BatcherOptions[L any] struct {
 	Now       func() int64  // this node's estimate of log time, in milliseconds
 	Seed      func() uint64 // random numbers for headers
 	NewLocal  func() L      // makes Local of a fresh batch; zero by default
-	// Settled is called once per batch when its fate is known: nil (applied; its
+	// Decided is called once per batch when its fate is known: nil (applied; its
 	// replies are in Local), ErrNotApplied, ErrUnknown or ErrReplyLost. It is
 	// called from the goroutine that applies or one of the batcher's, must not
 	// block, and must not keep the batch.
-	Settled func(b *Batch[L], err error)
+	Decided func(b *Batch[L], err error)
 
 	WriteTimeout time.Duration // from a batch's first request until it is given up
 	Gather       Gather
@@ -128,7 +128,7 @@ type proposer interface {
 	onLeader(func(Leader))
 	behind() uint64
 	writing() bool         // a sync is under way beside apply, so that a proposal would wait
-	unsettled() bool       // the sync under way covers, or may cover, applied entries, so that replies are withheld
+	unsynced() bool        // the sync under way covers, or may cover, applied entries, so that replies are withheld
 	gathered(requests int) // tells how many requests are in the next proposal
 	propose(data []byte, timeout time.Duration, done func(error))
 }
@@ -201,7 +201,7 @@ func (b *Batcher[L]) Done() {
 }
 
 // InFlight returns Local of a batch of this node that is being applied, so that the machine can put the replies there. From then on only Applied
-// settles the batch. It reports false for a batch without waiting clients, such as one that was proposed before a restart. Only the goroutine that
+// decides the batch. It reports false for a batch without waiting clients, such as one that was proposed before a restart. Only the goroutine that
 // applies may call it, and it must call Applied before the end of that batch.
 func (b *Batcher[L]) InFlight(incarnation, number uint64) (L, bool) {
 	b.mu.Lock()
@@ -216,7 +216,7 @@ func (b *Batcher[L]) InFlight(incarnation, number uint64) (L, bool) {
 	return none, false
 }
 
-// Applied proposes the next batch, and then settles the one that InFlight found.
+// Applied proposes the next batch, and then decides the one that InFlight found.
 func (b *Batcher[L]) Applied(number uint64) {
 	b.mu.Lock()
 	i := slices.IndexFunc(b.flight, func(f *Batch[L]) bool { return f.pinned && f.header.Number == number })
@@ -229,13 +229,13 @@ func (b *Batcher[L]) Applied(number uint64) {
 	b.counts.Batches++
 	b.counts.Requests += uint64(f.Requests)
 	b.held.requests += f.Requests
-	b.held.sent, b.held.beside = f.sent, b.to.unsettled()
+	b.held.sent, b.held.beside = f.sent, b.to.unsynced()
 	if !b.held.beside {
 		b.answered()
 	}
 	b.pump()
 	b.mu.Unlock()
-	b.settle(f, nil)
+	b.decide(f, nil)
 }
 
 // Synced must be called when a sync of Raft's log beside apply has ended. During a sync replies are withheld and no new batch is proposed: it could
@@ -243,7 +243,7 @@ func (b *Batcher[L]) Applied(number uint64) {
 func (b *Batcher[L]) Synced() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.held.requests > 0 && !b.to.unsettled() {
+	if b.held.requests > 0 && !b.to.unsynced() {
 		b.answered()
 	}
 	b.pump()
@@ -313,7 +313,7 @@ func (b *Batcher[L]) Recovered(incarnation, number uint64) {
 	b.pump()
 	b.mu.Unlock()
 	for i, f := range ended {
-		b.settle(f, fates[i])
+		b.decide(f, fates[i])
 	}
 }
 
@@ -357,7 +357,7 @@ func (b *Batcher[L]) Pace() Pace { return Pace(b.pace.Load()) }
 type Counts struct {
 	Batches, Requests uint64        // applied
 	Again             uint64        // proposals of bytes proposed before
-	GivenUp           uint64        // batches settled with ErrUnknown or ErrNotApplied
+	GivenUp           uint64        // batches decided with ErrUnknown or ErrNotApplied
 	Incarnation       uint64        // the present one
 	Commit            time.Duration // moving average from proposal to applied
 }
@@ -389,7 +389,7 @@ func (b *Batcher[L]) Drain(ctx context.Context) error {
 	}
 }
 
-// Close stops proposing and settles all batches. Close the batcher before the replica.
+// Close stops proposing and decides all batches. Close the batcher before the replica.
 func (b *Batcher[L]) Close() {
 	b.mu.Lock()
 	if b.closed {
@@ -403,9 +403,9 @@ func (b *Batcher[L]) Close() {
 	b.ticker.Wait()
 }
 
-// close settles all batches except the one being applied. The caller holds mu, and close releases it.
+// close decides all batches except the one being applied. The caller holds mu, and close releases it.
 func (b *Batcher[L]) close() {
 	given := b.give(func(*Batch[L]) bool { return true })
 	b.mu.Unlock()
-	b.settleAll(given)
+	b.decideAll(given)
 }

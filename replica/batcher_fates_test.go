@@ -26,19 +26,19 @@ func TestBatcherGivesUp(t *testing.T) {
 			for range 99 {
 				x.pass(10 * time.Millisecond)
 			}
-			if len(x.settled) != 0 {
-				t.Fatalf("settled before its time: %v", x.settled)
+			if len(x.decided) != 0 {
+				t.Fatalf("decided before its time: %v", x.decided)
 			}
 			x.pass(20 * time.Millisecond)
-			if x.settled[0] != c.want || x.settled[1] != c.want {
-				t.Errorf("settled with %v, want %v", x.settled, c.want)
+			if x.decided[0] != c.want || x.decided[1] != c.want {
+				t.Errorf("decided with %v, want %v", x.decided, c.want)
 			}
 			x.treat = func() treatment { return commit }
 			x.elect(2, true)
 			x.pass(20 * time.Millisecond)
 			x.request(1)
-			if err, told := x.settled[2]; err != nil || !told {
-				t.Errorf("the next request was settled %t with %v", told, err)
+			if err, told := x.decided[2]; err != nil || !told {
+				t.Errorf("the next request was decided %t with %v", told, err)
 			}
 			for len(x.held) > 0 { // old proposals are committed at last
 				x.release(0, true)
@@ -62,8 +62,8 @@ func TestBatcherGivesUpWhatIsApplied(t *testing.T) {
 		return commit
 	}
 	x.pass(2 * time.Second)
-	if err := x.settled[0]; err != ErrUnknown {
-		t.Errorf("request 0 was settled with %v, want %v", err, ErrUnknown)
+	if err := x.decided[0]; err != ErrUnknown {
+		t.Errorf("request 0 was decided with %v, want %v", err, ErrUnknown)
 	}
 	x.judge()
 }
@@ -87,15 +87,15 @@ func TestBatcherProposesAgainWithANewLeader(t *testing.T) {
 	x.judge()
 }
 
-func TestBatcherSettlesReceiptsOfASnapshot(t *testing.T) {
+func TestBatcherDecidesReceiptsOfASnapshot(t *testing.T) {
 	x := newBench(t, BatcherOptions[*local]{Window: 2})
 	x.elect(1, true)
 	x.treat = func() treatment { return hold }
 	x.request(1)
 	x.request(1)
 	x.b.Recovered(x.receipt.incarnation, 1)
-	if err := x.settled[0]; err != ErrReplyLost || len(x.settled) != 1 {
-		t.Errorf("settled %v, want request 0 with %v", x.settled, ErrReplyLost)
+	if err := x.decided[0]; err != ErrReplyLost || len(x.decided) != 1 {
+		t.Errorf("decided %v, want request 0 with %v", x.decided, ErrReplyLost)
 	}
 }
 
@@ -124,8 +124,8 @@ func TestBatcherDoesNotRepeatWhatASnapshotHides(t *testing.T) {
 	for range 200 {
 		x.pass(10 * time.Millisecond)
 	}
-	if err, told := x.settled[1]; err != ErrUnknown || !told {
-		t.Errorf("request 1 was settled %t with %v, want %v", told, err, ErrUnknown)
+	if err, told := x.decided[1]; err != ErrUnknown || !told {
+		t.Errorf("request 1 was decided %t with %v, want %v", told, err, ErrUnknown)
 	}
 	x.judge()
 }
@@ -142,8 +142,8 @@ func TestBatcherFollowsItsIncarnation(t *testing.T) {
 			x.b.Recovered(x.receipt.incarnation, x.receipt.number)
 		}
 		x.request(1)
-		if err, told := x.settled[1]; err != nil || !told {
-			t.Errorf("away %t: request 1 was settled %t with %v, want applied at once", away, told, err)
+		if err, told := x.decided[1]; err != nil || !told {
+			t.Errorf("away %t: request 1 was decided %t with %v, want applied at once", away, told, err)
 		}
 		x.judge()
 	}
@@ -155,8 +155,8 @@ func TestBatcherIgnoresAppliedWithoutInFlight(t *testing.T) {
 	x.treat = func() treatment { return hold }
 	x.request(1)
 	x.b.Applied(1) // batch 1 of an earlier incarnation, found in the log at start
-	if len(x.settled) != 0 {
-		t.Errorf("settled %v by another batch of that number", x.settled)
+	if len(x.decided) != 0 {
+		t.Errorf("decided %v by another batch of that number", x.decided)
 	}
 	x.release(0, true)
 	x.judge()
@@ -165,13 +165,13 @@ func TestBatcherIgnoresAppliedWithoutInFlight(t *testing.T) {
 func TestBatcherProposesVoidBatchesAnew(t *testing.T) {
 	x := halfLate(t, lose)
 	x.pass(600 * time.Millisecond) // request 0 is given up, and with it the incarnation
-	if err := x.settled[0]; err != ErrUnknown || len(x.settled) != 1 {
-		t.Fatalf("settled %v, want request 0 with %v", x.settled, ErrUnknown)
+	if err := x.decided[0]; err != ErrUnknown || len(x.decided) != 1 {
+		t.Fatalf("decided %v, want request 0 with %v", x.decided, ErrUnknown)
 	}
 	x.treat = func() treatment { return commit }
 	x.pass(20 * time.Millisecond)
-	if err, told := x.settled[1]; err != nil || !told {
-		t.Errorf("request 1 was settled %t with %v, want applied in the new incarnation", told, err)
+	if err, told := x.decided[1]; err != nil || !told {
+		t.Errorf("request 1 was decided %t with %v, want applied in the new incarnation", told, err)
 	}
 	x.judge()
 }
@@ -183,8 +183,8 @@ func TestBatcherKnowsThatVoidBatchesWereNotApplied(t *testing.T) {
 	x.elect(1, false)
 	x.release(0, true) // the new incarnation is granted while there is no leader to propose to
 	x.pass(600 * time.Millisecond)
-	if err := x.settled[1]; err != ErrNotApplied {
-		t.Errorf("request 1 was settled with %v, want %v", err, ErrNotApplied)
+	if err := x.decided[1]; err != ErrNotApplied {
+		t.Errorf("request 1 was decided with %v, want %v", err, ErrNotApplied)
 	}
 	x.judge()
 }

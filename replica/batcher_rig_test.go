@@ -56,7 +56,7 @@ type message struct {
 func (l *fakeLog) ID() uint64                 { return 7 }
 func (l *fakeLog) Leader() Leader             { return l.leader }
 func (l *fakeLog) behind() uint64             { return l.lag }
-func (l *fakeLog) unsettled() bool            { return l.syncing }
+func (l *fakeLog) unsynced() bool             { return l.syncing }
 func (l *fakeLog) writing() bool              { return l.syncing }
 func (l *fakeLog) gathered(int)               {}
 func (l *fakeLog) onLeader(hook func(Leader)) { l.hook = hook }
@@ -159,11 +159,11 @@ type bench struct {
 	*fakeLog
 	now     time.Duration
 	next    int
-	settled map[int]error // by request
+	decided map[int]error // by request
 }
 
 func newBench(t *testing.T, o BatcherOptions[*local]) *bench {
-	x := &bench{fakeLog: &fakeLog{t: t, bytes: map[[2]uint64]string{}}, now: 1, settled: map[int]error{}}
+	x := &bench{fakeLog: &fakeLog{t: t, bytes: map[[2]uint64]string{}}, now: 1, decided: map[int]error{}}
 	x.treat = func() treatment { return commit }
 	var seed uint64
 	o.Seed = func() uint64 { seed++; return seed }
@@ -177,7 +177,7 @@ func newBench(t *testing.T, o BatcherOptions[*local]) *bench {
 		}
 		return append(dst, toJSON(m)...)
 	}
-	o.Settled = x.onSettled
+	o.Decided = x.onDecided
 	if o.Gather == (Gather{}) {
 		o.Gather.Fraction = -1
 	}
@@ -193,15 +193,15 @@ func toJSON(m message) []byte {
 	return b
 }
 
-func (x *bench) onSettled(b *Batch[*local], err error) {
+func (x *bench) onDecided(b *Batch[*local], err error) {
 	if applied := b.Local.applied; applied != (err == nil) {
-		x.t.Errorf("a batch is settled with %v, and its replies are there: %t", err, applied)
+		x.t.Errorf("a batch is decided with %v, and its replies are there: %t", err, applied)
 	}
 	for _, request := range b.Body {
-		if before, twice := x.settled[int(request)]; twice {
-			x.t.Errorf("request %d is settled with %v after %v", request, err, before)
+		if before, twice := x.decided[int(request)]; twice {
+			x.t.Errorf("request %d is decided with %v after %v", request, err, before)
 		}
-		x.settled[int(request)] = err
+		x.decided[int(request)] = err
 	}
 }
 
@@ -234,14 +234,14 @@ func (x *bench) judge() {
 				times++
 			}
 		}
-		err, told := x.settled[request]
+		err, told := x.decided[request]
 		switch {
 		case !told:
-			x.t.Errorf("request %d was never settled", request)
+			x.t.Errorf("request %d was never decided", request)
 		case (err == nil || errors.Is(err, ErrReplyLost)) && times != 1,
 			errors.Is(err, ErrNotApplied) && times != 0,
 			errors.Is(err, ErrUnknown) && times > 1:
-			x.t.Errorf("request %d was settled with %v and applied %d times", request, err, times)
+			x.t.Errorf("request %d was decided with %v and applied %d times", request, err, times)
 		}
 	}
 }

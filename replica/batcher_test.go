@@ -30,11 +30,11 @@ func TestBatcherGathersWhileInFlight(t *testing.T) {
 
 // TestBatcherProposesRidersAlone: a read behind the only write does not wait for another write.
 func TestBatcherProposesRidersAlone(t *testing.T) {
-	settled := 0
+	decided := 0
 	x := newBench(t, BatcherOptions[*local]{})
-	x.b.o.Settled = func(b *Batch[*local], err error) {
-		settled += b.Riders
-		x.onSettled(b, err)
+	x.b.o.Decided = func(b *Batch[*local], err error) {
+		decided += b.Riders
+		x.onDecided(b, err)
 	}
 	x.elect(1, true)
 	x.treat = func() treatment { return hold }
@@ -46,8 +46,8 @@ func TestBatcherProposesRidersAlone(t *testing.T) {
 		t.Fatalf("%d proposals after the write was applied, want 1 for who rides behind it", len(x.held))
 	}
 	x.release(0, true)
-	if settled != 1 || !slices.Equal(x.applied, []int{0}) || !x.b.empty() {
-		t.Errorf("%d riders are settled, %v applied; want 1 and [0]", settled, x.applied)
+	if decided != 1 || !slices.Equal(x.applied, []int{0}) || !x.b.empty() {
+		t.Errorf("%d riders are decided, %v applied; want 1 and [0]", decided, x.applied)
 	}
 	x.b.Open()
 	x.b.Done()
@@ -106,8 +106,8 @@ func TestBatcherClose(t *testing.T) {
 	x.request(1)
 	x.b.Close()
 	x.request(1)
-	if x.settled[0] != ErrUnknown || x.settled[1] != ErrNotApplied || x.settled[2] != ErrNotApplied {
-		t.Errorf("settled %v, want unknown, not applied, not applied", x.settled)
+	if x.decided[0] != ErrUnknown || x.decided[1] != ErrNotApplied || x.decided[2] != ErrNotApplied {
+		t.Errorf("decided %v, want unknown, not applied, not applied", x.decided)
 	}
 	x.release(0, true)
 	x.judge()

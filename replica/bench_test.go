@@ -59,7 +59,7 @@ func (p *pair) start(t testing.TB, o BatcherOptions[*waiters]) {
 		dst = binary.BigEndian.AppendUint64(dst, h.Number)
 		return append(dst, body...)
 	}
-	o.Settled = func(b *Batch[*waiters], err error) {
+	o.Decided = func(b *Batch[*waiters], err error) {
 		for _, c := range b.Local.clients {
 			c <- err
 		}

@@ -12,33 +12,33 @@ func (r *Replica) SyncBeside(s raftlog.Syncer, least int) error {
 // gathered tells how many requests are in the next proposal.
 func (r *Replica) gathered(requests int) { r.proposed.Store(int64(requests)) }
 
-// Unsettled returns the number of the sync of the log that runs beside apply. It is false if there is none, or if it covers only entries that the
+// Unsynced returns the number of the sync of the log that runs beside apply. It is false if there is none, or if it covers only entries that the
 // machine has not begun to apply. Everything seen of the machine before the call is on the disk when that sync has ended, or now if it is false.
 //
 //	batch 7 is synced, the machine applies it; batch 8 is being synced: the replies of 7 need not wait for that
-func (r *Replica) Unsettled() (sync uint64, under bool) {
-	sync, first, under := r.raftLog.Unsettled()
+func (r *Replica) Unsynced() (sync uint64, under bool) {
+	sync, first, under := r.raftLog.Unsynced()
 	return sync, under && r.applying.Load() >= first
 }
 
-// Settled reports whether a sync that Unsettled returned has ended. It does not wait, and returns false while another goroutine waits for that sync.
-func (r *Replica) Settled(sync uint64) bool { return r.raftLog.Settled(sync) }
+// Synced reports whether a sync that Unsynced returned has ended. It does not wait, and returns false while another goroutine waits for that sync.
+func (r *Replica) Synced(sync uint64) bool { return r.raftLog.Synced(sync) }
 
 // Notice records the end of a sync. Call it when the Syncer signals.
 func (r *Replica) Notice() { r.raftLog.Notice() }
 
-// Settle returns when everything applied so far is on the disk, in Raft's log at least. An error has been reported as one that ends the node.
-func (r *Replica) Settle() error { return r.raftLog.Settle() }
+// AwaitSync returns when everything applied so far is on the disk, in Raft's log at least. An error has been reported as one that ends the node.
+func (r *Replica) AwaitSync() error { return r.raftLog.AwaitSync() }
 
-func (r *Replica) settleLog() { _ = r.Settle() }
+func (r *Replica) awaitSync() { _ = r.AwaitSync() }
 
 // writing reports whether a sync runs beside apply, so that nothing can be written.
 func (r *Replica) writing() bool {
-	_, _, under := r.raftLog.Unsettled()
+	_, _, under := r.raftLog.Unsynced()
 	return under
 }
 
-func (r *Replica) unsettled() bool {
-	_, under := r.Unsettled()
+func (r *Replica) unsynced() bool {
+	_, under := r.Unsynced()
 	return under
 }

@@ -22,8 +22,8 @@ func (s *handSyncer) BeginWrite(f any, _ []byte, _ int64) error { return s.Begin
 
 func (s *handSyncer) Ended(wait bool) (bool, error) { return wait || s.ended.Load(), nil }
 
-// TestUnsettledIsWhatIsApplied: while one batch is applied the next may be synced already. The replies of the first do not wait for that.
-func TestUnsettledIsWhatIsApplied(t *testing.T) {
+// TestUnsyncedIsWhatIsApplied: while one batch is applied the next may be synced already. The replies of the first do not wait for that.
+func TestUnsyncedIsWhatIsApplied(t *testing.T) {
 	m := newCounting()
 	given, done := make(chan string), make(chan struct{})
 	m.onApply = func(e Entry) {
@@ -45,9 +45,9 @@ func TestUnsettledIsWhatIsApplied(t *testing.T) {
 	r.gathered(1)
 	state := func(what string, under, writing bool) (sync uint64) {
 		t.Helper()
-		sync, got := r.Unsettled()
+		sync, got := r.Unsynced()
 		if got != under || r.writing() != writing {
-			t.Errorf("%s: unsettled is %v, a sync is under way %v; want %v, %v", what, got, r.writing(), under, writing)
+			t.Errorf("%s: unsynced is %v, a sync is under way %v; want %v, %v", what, got, r.writing(), under, writing)
 		}
 		return sync
 	}
@@ -55,7 +55,7 @@ func TestUnsettledIsWhatIsApplied(t *testing.T) {
 		t.Helper()
 		s.ended.Store(true)
 		r.Notice()
-		if !r.Settled(sync) {
+		if !r.Synced(sync) {
 			t.Errorf("sync %d has not ended", sync)
 		}
 	}

@@ -42,7 +42,7 @@ func (r *Replica) sendDirectly() {
 		}
 	}
 	*send = func(m raftpb.Message) {
-		r.silence.spoke(r.settleLog)
+		r.silence.spoke(r.awaitSync)
 		if m.Type == raftpb.InstallSnapshot {
 			r.compactor.snapshotTo(m.To)
 		}

@@ -16,7 +16,7 @@
 //
 //	local, ok := batcher.InFlight(incarnation, number) // the machine applies it
 //	...                                                // replies go to local, if ok
-//	batcher.Applied(number)                            // now Settled is called
+//	batcher.Applied(number)                            // now Decided is called
 //
 //	rep.ReadIndex(func(err error) { ... }) // reads, once per turn of an event loop
 //
@@ -30,7 +30,7 @@
 //	hurry            a lone voter's election  ends once there is a leader
 //	Batcher.run      its clock                NewBatcher to Close, which waits
 //
-// dragonboat has its own, from Open to Close. One steps Raft and waits for the disk. One applies: it calls Machine and Batcher.Settled and, in a
+// dragonboat has its own, from Open to Close. One steps Raft and waits for the disk. One applies: it calls Machine and Batcher.Decided and, in a
 // group of one, proposes the next batch. One reports leaders, by OnLeader.
 //
 // Locks, outermost first: nothing outside of the batcher is called with Batcher.mu held, except as its comment says. Replica.calls (shared) is held

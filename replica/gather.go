@@ -12,7 +12,7 @@ const (
 
 // Gather makes batches larger when clients wait for one reply before they send the next request.
 //
-//	50 such clients; a batch of 25 settles; 25 requests of the others wait.
+//	50 such clients; a batch of 25 decides; 25 requests of the others wait.
 //	Proposed at once, those make a batch of 25, and so on for ever: each batch
 //	waits for half of the clients. Held back for the few microseconds in which
 //	the first 25 send their next requests, it is a batch of 50, and the price of
@@ -34,7 +34,7 @@ type gatherer struct {
 	until    time.Duration // do not wait for them longer
 	armed    bool
 	timer    *time.Timer
-	skip     int // settled batches until the next attempt
+	skip     int // decided batches until the next attempt
 	misses   int
 }
 

@@ -244,7 +244,7 @@ func (b *Batcher[L]) tick() (busy bool) {
 	b.pump()
 	b.busy.Store(len(b.waiting) >= b.o.WaitingMax || behind >= b.o.BehindMax)
 	b.mu.Unlock()
-	b.settleAll(given)
+	b.decideAll(given)
 	return busy
 }
 
@@ -276,19 +276,19 @@ func (b *Batcher[L]) give(up func(*Batch[L]) bool) []*Batch[L] {
 	return given
 }
 
-// settleAll reports the fate of batches that were given up. It takes mu.
-func (b *Batcher[L]) settleAll(given []*Batch[L]) {
+// decideAll reports the fate of batches that were given up. It takes mu.
+func (b *Batcher[L]) decideAll(given []*Batch[L]) {
 	for _, x := range given {
-		b.settle(x, x.fate)
+		b.decide(x, x.fate)
 	}
 }
 
-// settle reports the fate of a batch that is in none of the lists any more. It takes mu.
-func (b *Batcher[L]) settle(x *Batch[L], err error) {
-	b.o.Settled(x, err)
+// decide reports the fate of a batch that is in none of the lists any more. It takes mu.
+func (b *Batcher[L]) decide(x *Batch[L], err error) {
+	b.o.Decided(x, err)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	x.settled = true
+	x.decided = true
 	b.recycle(x)
 	if b.idle != nil && b.empty() {
 		for _, done := range b.idle {
@@ -304,7 +304,7 @@ func (b *Batcher[L]) empty() bool {
 
 // recycle keeps a batch for its next use when no proposal can refer to it any more.
 func (b *Batcher[L]) recycle(x *Batch[L]) {
-	if !x.settled || x.outstanding > 0 || len(b.free) >= freeMax {
+	if !x.decided || x.outstanding > 0 || len(b.free) >= freeMax {
 		return
 	}
 	x.reset()

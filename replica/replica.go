@@ -386,7 +386,7 @@ func (r *Replica) config() config.Config {
 // answered with ErrUnknown or ErrClosed before Close returns.
 func (r *Replica) Close() error {
 	r.closing.Do(func() {
-		r.silence.spoke(r.settleLog) // from now on no read is answered at once
+		r.silence.spoke(r.awaitSync) // from now on no read is answered at once
 		r.giveUpLeadership()
 		close(r.stop)
 		r.commits.stop()

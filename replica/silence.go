@@ -18,11 +18,11 @@ type silence struct {
 	first     sync.Once
 }
 
-// spoke is called before each message to another node. The first call notes that, and then calls settle and waits for it.
-func (a *silence) spoke(settle func()) {
+// spoke is called before each message to another node. The first call notes that, and then calls awaitSync and waits for it.
+func (a *silence) spoke(awaitSync func()) {
 	a.first.Do(func() {
 		a.spoken.Store(true)
-		settle()
+		awaitSync()
 	})
 }
 

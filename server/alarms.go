@@ -6,6 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/resp"
@@ -23,12 +26,12 @@ const (
 // faults returns the alarms that this node raises on its own, without an entry in the log.
 func (srv *Server) faults() (list []alarm.Alarm) {
 	switch {
-	case srv.guard.noSpace.Load():
+	case srv.writer.Guard.NoSpace.Load():
 		list = append(list, alarm.Alarm{Name: members.FullDisk, Reason: "free disk space is below free-space-reserve: this member refuses growing writes, and ends when nothing is left; delete and compact, or make room"})
 	case srv.disk.Low():
 		list = append(list, alarm.Alarm{Name: members.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon be refused; make room", diskspace.LowFactor)})
 	}
-	if srv.guard.noMemory.Load() {
+	if srv.writer.Guard.NoMemory.Load() {
 		list = append(list, alarm.Alarm{Name: members.NoMemory, Reason: "the data need more memory than maxmemory: this member refuses growing writes; delete, or raise maxmemory"})
 	}
 	return list
@@ -36,7 +39,7 @@ func (srv *Server) faults() (list []alarm.Alarm) {
 
 // diskFull refuses growing writes on this node while its disk is full. It also has the log compacted, to make room.
 func (srv *Server) diskFull(full bool) {
-	srv.guard.noSpace.Store(full)
+	srv.writer.Guard.NoSpace.Store(full)
 	srv.group.Look() // so that the other members learn of it at once
 	if full && srv.freeing.CompareAndSwap(false, true) {
 		go func() { // ends with the snapshot, or when the replica is closed
@@ -50,8 +53,8 @@ func (srv *Server) diskFull(full bool) {
 
 // alarmed refuses or allows writes on this node according to the alarms in the log. The goroutine that applies calls it.
 func (srv *Server) alarmed(list []sm.Alarm) {
-	srv.guard.overFull.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
-	srv.guard.foreign.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.Foreign }))
+	srv.writer.Guard.OverFull.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
+	srv.writer.Guard.Foreign.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.Foreign }))
 }
 
 // checkQuota raises this node's NOSPACE when its data outgrow quota-bytes, and disarms it when compaction has freed enough. It is called every
@@ -123,23 +126,23 @@ func (srv *Server) diskUsed() uint64 {
 }
 
 // raftAlarm is RAFT ALARM LIST | DISARM [name [node]].
-func raftAlarm(s *session, args [][]byte) resp.Value {
+func (srv *Server) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
 	switch {
-	case is(args[2], "LIST") && len(args) == 3:
+	case argv.Is(args[2], "LIST") && len(args) == 3:
 		var list []resp.Value
-		for _, a := range s.srv.group.Alarms() {
+		for _, a := range srv.group.Alarms() {
 			list = append(list, resp.Map(resp.BulkString("alarm"), resp.BulkString(a.Name), resp.BulkString("node"), resp.BulkString(members.FormatID(a.Node)),
 				resp.BulkString("member"), resp.BulkString(a.Member), resp.BulkString("reason"), resp.BulkString(a.Reason)))
 		}
 		return resp.Array(list...)
-	case is(args[2], "DISARM"):
-		return s.disarm(args[3:])
+	case argv.Is(args[2], "DISARM"):
+		return srv.disarm(s, args[3:])
 	}
 	return resp.Error("ERR syntax error")
 }
 
 // disarm replies with the number of alarms that it disarmed.
-func (s *session) disarm(which [][]byte) resp.Value {
+func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 	name, node := "", uint64(0)
 	if len(which) > 0 {
 		name = strings.ToUpper(string(which[0]))
@@ -149,18 +152,18 @@ func (s *session) disarm(which [][]byte) resp.Value {
 	}
 	if len(which) > 1 {
 		var ok bool
-		if node, ok = s.srv.group.Lookup(string(which[1])); !ok {
+		if node, ok = srv.group.Lookup(string(which[1])); !ok {
 			return errNoMember
 		}
 	}
-	return s.later(func() resp.Value {
+	return s.Later(func() resp.Value {
 		disarmed := int64(0)
-		for _, a := range s.srv.machine.Alarms() {
+		for _, a := range srv.machine.Alarms() {
 			if name != "" && a.Name != name || node != 0 && a.Node != node {
 				continue
 			}
-			if s.srv.group.SetAlarm(a.Name, a.Node, false) != nil {
-				return noQuorum
+			if srv.group.SetAlarm(a.Name, a.Node, false) != nil {
+				return commit.NoQuorum
 			}
 			disarmed++
 		}

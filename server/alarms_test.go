@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestQuotaEndsByDeleting: deletions are few bytes, and free the disk all the same while all that would flush them is refused.
@@ -15,13 +17,13 @@ func TestQuotaEndsByDeleting(t *testing.T) {
 	value := make([]byte, 300<<10)
 	rand.NewChaCha8([32]byte{}).Read(value) // which cannot be compressed
 	for i := range 4 {
-		w.send("SET", "k"+strconv.Itoa(i), string(value))
-		w.want("+ OK")
+		w.Send("SET", "k"+strconv.Itoa(i), string(value))
+		w.Want("+ OK")
 	}
-	c.want("SAVE", "OK") // what is in memory only takes no disk
-	raised := func() bool { return strings.Contains(c.do("RAFT ALARM LIST"), "NOSPACE") }
-	holds(t, "NOSPACE", raised)
-	c.want("DEL k0 k1 k2 k3", "(integer) 4")
-	c.want("COMPACT "+strconv.FormatUint(n.revision(), 10), "OK")
-	holds(t, "room by deleting", func() bool { return !raised() })
+	c.Want("SAVE", "OK") // what is in memory only takes no disk
+	raised := func() bool { return strings.Contains(c.Say("RAFT ALARM LIST"), "NOSPACE") }
+	talk.Until(t, "NOSPACE", raised)
+	c.Want("DEL k0 k1 k2 k3", "(integer) 4")
+	c.Want("COMPACT "+strconv.FormatUint(n.revision(), 10), "OK")
+	talk.Until(t, "room by deleting", func() bool { return !raised() })
 }

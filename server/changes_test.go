@@ -8,28 +8,29 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // asks sends a command and returns the reply.
 func (c *wireClient) asks(args ...string) wire.Reply {
-	c.t.Helper()
-	c.send(args...)
+	c.T.Helper()
+	c.Send(args...)
 	r, err := c.Read()
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	return r
 }
 
 // line is asks of a line, quoted as for redis-cli; the reply is plain.
 func (c *wireClient) line(text string) string {
-	c.t.Helper()
+	c.T.Helper()
 	args, err := conf.SplitArgs(text)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	return plain(c.asks(args...))
+	return talk.Plain(c.asks(args...))
 }
 
 // changesOf are the entries of a stream's reply, one to a line, without the main revision.
@@ -37,7 +38,7 @@ func changesOf(r wire.Reply) string {
 	var lines []string
 	for _, e := range r.Elems {
 		_, sub, _ := strings.Cut(e.Elems[0].Text, "-")
-		lines = append(lines, sub+" "+plain(e.Elems[1]))
+		lines = append(lines, sub+" "+talk.Plain(e.Elems[1]))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -134,8 +135,8 @@ func TestChangesAsked(t *testing.T) {
 		{"XREAD BLOCK 10 STREAMS __changes+progress__:x R4", ""},
 		{"XREAD STREAMS __changes__ 99999", "FUTUREREV required revision is a future revision"},
 		{"XREAD BLOCK 0 STREAMS __changes__ 99999", "FUTUREREV required revision is a future revision"},
-		{"XREAD STREAMS __changes__ s 0 0", string(errChangesMixed.Text())},
-		{"XREAD STREAMS __changes__x 0", string(errChangesName.Text())},
+		{"XREAD STREAMS __changes__ s 0 0", "ERR __changes__ and streams cannot be read in one call"},
+		{"XREAD STREAMS __changes__x 0", "ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the log of changes"},
 		{"XREAD STREAMS __changes__ x", "ERR Invalid stream ID specified as stream command argument"},
 		{"XRANGE __changes__ R2-1 R2-1", user},
 		{"XRANGE __changes__ R2 R2 COUNT 1", b + " " + user + " " + last},
@@ -143,10 +144,10 @@ func TestChangesAsked(t *testing.T) {
 		{"XREVRANGE __changes__ + - COUNT 2", "R4-0 op set db 1 key user:2 value y R3-0 op set db 0 key d value 4"},
 		{"XREVRANGE __changes__ R2 R1", last + " " + user + " " + b + " R1-0 op set db 0 key a value 1"},
 		{"XREVRANGE __changes__:user:1 + - COUNT 1", user},
-		{"XADD __changes__ * a b", string(errChangesWritten.Text())},
-		{"XGROUP CREATE __changes__ g 0", string(errChangesGroup.Text())},
-		{"XREADGROUP GROUP g c STREAMS __changes__ >", string(errChangesGroup.Text())},
-		{"XLEN __changes__x", string(errChangesName.Text())},
+		{"XADD __changes__ * a b", "ERR __changes__ is the log of changes: only XREAD, XRANGE, XREVRANGE, XLEN and XINFO STREAM take it"},
+		{"XGROUP CREATE __changes__ g 0", "ERR __changes__ has no consumer groups: each reader gets all changes, and keeps the last id itself"},
+		{"XREADGROUP GROUP g c STREAMS __changes__ >", "ERR __changes__ has no consumer groups: each reader gets all changes, and keeps the last id itself"},
+		{"XLEN __changes__x", "ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the log of changes"},
 		{"AT 1 XLEN __changes__", "ERR AT takes a read command on keys"},
 	} {
 		if got := c.line(rev(test.command)); got != rev(test.reply) {
@@ -188,32 +189,32 @@ func TestFollowersWait(t *testing.T) {
 	c.line("SET a 1")
 	rev := c.asks("REVISION").Int
 	for _, r := range all {
-		r.hearsPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key a value 1", rev))
+		r.HearsPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key a value 1", rev))
 	}
 	c.line("MSET user:1 x b 2 user:2 y")
 	for _, r := range users {
-		r.hearsPlain(fmt.Sprintf("__changes+prev__:user:* %d-0 op set db 0 key user:1 value x %[1]d-2 op set db 0 key user:2 value y", rev+1))
+		r.HearsPlain(fmt.Sprintf("__changes+prev__:user:* %d-0 op set db 0 key user:1 value x %[1]d-2 op set db 0 key user:2 value y", rev+1))
 	}
-	n.nobodyLeft(t)
+	n.untilBlocked(t, 0)
 	r := all[0]
-	r.send("XREAD", "BLOCK", "0", "STREAMS", "__changes__", strconv.FormatInt(rev, 10))
-	r.hearsPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key user:1 value x %[1]d-1 op set db 0 key b value 2 %[1]d-2 op set db 0 key user:2 value y", rev+1))
-	r.send("XREAD", "BLOCK", "20", "STREAMS", "__changes__", "$")
-	r.hears("* ")
-	r.send("SET", "c", "3") // a pipeline: what waits comes behind the writes before it
-	r.send("XREAD", "BLOCK", "20", "STREAMS", "__changes__", "$")
-	r.hearsPlain("OK")
-	r.hears("* ")
+	r.Send("XREAD", "BLOCK", "0", "STREAMS", "__changes__", strconv.FormatInt(rev, 10))
+	r.HearsPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key user:1 value x %[1]d-1 op set db 0 key b value 2 %[1]d-2 op set db 0 key user:2 value y", rev+1))
+	r.Send("XREAD", "BLOCK", "20", "STREAMS", "__changes__", "$")
+	r.Hears("* ")
+	r.Send("SET", "c", "3") // a pipeline: what waits comes behind the writes before it
+	r.Send("XREAD", "BLOCK", "20", "STREAMS", "__changes__", "$")
+	r.HearsPlain("OK")
+	r.Hears("* ")
 	w := n.waiting(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "__changes__:x", "$")[0]
 	id := strconv.FormatInt(w.id(c), 10)
 	if got := c.asks("CLIENT", "UNBLOCK", id).Int; got != 1 {
 		t.Errorf("CLIENT UNBLOCK = %d", got)
 	}
-	w.hears("* ")
-	w.send("XREAD", "BLOCK", "0", "STREAMS", "__changes__:x", "$")
+	w.Hears("* ")
+	w.Send("XREAD", "BLOCK", "0", "STREAMS", "__changes__:x", "$")
 	w.Close()
-	n.nobodyLeft(t)
-	if len(n.changes.Waiting()) != 0 {
+	n.untilBlocked(t, 0)
+	if len(n.clients.Changes().Waiting()) != 0 {
 		t.Error("somebody is listed who has gone")
 	}
 }
@@ -245,7 +246,7 @@ func TestQuietFollower(t *testing.T) {
 	if got := r.line("XREAD BLOCK 1 STREAMS __changes__:quiet " + start); got != "" {
 		t.Errorf("nothing is %s", got)
 	}
-	now, compacted := n.changes.Revisions()
+	now, compacted := n.clients.Changes().Revisions()
 	if held, ok := n.followedAnywhere(compacted); !ok || held != now {
 		t.Errorf("compaction may go to %d, %v, want %d", held, ok, now)
 	}
@@ -284,7 +285,7 @@ func TestFollowersMissNothing(t *testing.T) {
 				}
 				for _, e := range reply.Elems[0].Elems[1].Elems {
 					id = e.Elems[0].Text
-					if seen[i] = append(seen[i], plain(e)); strings.HasSuffix(seen[i][len(seen[i])-1], "op flush db 3") {
+					if seen[i] = append(seen[i], talk.Plain(e)); strings.HasSuffix(seen[i][len(seen[i])-1], "op flush db 3") {
 						return nil
 					}
 				}
@@ -333,7 +334,7 @@ func TestFollowersMissNothing(t *testing.T) {
 		name := list[0]
 		if want[name] == "" {
 			for _, e := range c.asks("XRANGE", name, "("+start+"-4294967295", "+").Elems {
-				want[name] += plain(e) + "\n"
+				want[name] += talk.Plain(e) + "\n"
 			}
 		}
 		if got := strings.Join(list[1:], "\n") + "\n"; got != want[name] {
@@ -346,17 +347,17 @@ func TestFollowersMissNothing(t *testing.T) {
 func TestFollowerHoldsCompaction(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t, "--history-max-changes", "10")
-	do := func(node int, line string) string { return plain(nodes[node].do(t, line)) }
+	do := func(node int, line string) string { return talk.Plain(nodes[node].do(t, line)) }
 	do(0, "SET k 0")
 	start := do(1, "REVISION")
-	r, err := wire.Dial(nodes[1].addr(), groupPatience)
+	r, err := wire.Dial(nodes[1].addr(), talk.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	c := &wireClient{t, r}
+	c := &wireClient{&talk.Wire{T: t, Conn: r}}
 	c.line("XREAD BLOCK 1 STREAMS __changes__ " + start)
-	holds(t, "the leader has heard of the follower", func() bool {
+	talk.Until(t, "the leader has heard of the follower", func() bool {
 		_, ok := nodes[0].followedAnywhere(0)
 		return ok
 	})
@@ -370,7 +371,7 @@ func TestFollowerHoldsCompaction(t *testing.T) {
 		t.Errorf("a follower reads on with %s", got)
 	}
 	r.Close()
-	holds(t, "compaction goes on when the follower has gone", func() bool {
+	talk.Until(t, "compaction goes on when the follower has gone", func() bool {
 		return strings.HasPrefix(do(0, "AT "+start+" GET k"), "COMPACTED")
 	})
 }

@@ -1,17 +1,16 @@
 package server
 
 import (
-	"math"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
-	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -24,9 +23,6 @@ const (
 	compactPerEntryMax = 1000                  // versions that one request of compactStep frees at most: half a millisecond of apply
 	compactPause       = 20 * time.Millisecond // between two requests of compactStep, so that fewer than one write in a hundred waits for one
 	compactPauseIdle   = 2 * time.Millisecond  // between two requests of compactStep while no client of any node writes
-	compactPerChange   = 2                     // versions that freeGarbage frees for each change: more than a change can supersede
-	compactAfter       = 1024                  // changes that gather before freeGarbage frees versions: deleting many rows at a time costs less per row
-	compactAtOnceMax   = 8192                  // changes for which one request of freeGarbage frees versions
 	ageSample          = time.Second           // between two samples of the revision, for history-max-age
 	quietTick          = 10 * time.Second      // log time moves at least this often
 	coolBytesPerTurn   = 64 << 20              // of values that one turn drops from memory at most
@@ -47,12 +43,11 @@ type chores struct {
 	tookTerm atomic.Uint64 // the last term in which this node led and Group.TakeOver was done
 	taking   atomic.Bool   // Group.TakeOver is running on another goroutine
 	expireOn atomic.Bool   // DEBUG SET-ACTIVE-EXPIRE
-	busy     atomic.Int32  // proposed requests that are not settled
-	changed  atomic.Int64  // Server.changed when pause was last called
+	busy     atomic.Int32  // proposed requests that are not decided
+	changed  atomic.Int64  // Writer.Changes when pause was last called
 	samples  []revisionAt  // oldest first
 	calm     memory.Calm
 	giving   atomic.Bool // memory or disk space is being returned to the system. Only one of them runs at a time, since both flush the store
-	led      int64       // monotonic nanoseconds; when this node last knew a leader. Only housekeeping uses it
 
 	freed       freed        // the state of the store when reclaim last began
 	reclaimFrom atomic.Int64 // monotonic nanoseconds; reclaim may begin again from then on
@@ -94,20 +89,20 @@ func (c *chores) run(every time.Duration, more <-chan struct{}, turn func()) {
 	}
 }
 
-// turn frees memory. On the leader it then proposes the next step of expiry, eviction or compaction, unless an earlier step is not settled yet.
+// turn frees memory. On the leader it then proposes the next step of expiry, eviction or compaction, unless an earlier step is not decided yet.
 func (c *chores) turn() {
 	c.srv.coolDown()
 	l := c.srv.replica.Leader()
 	leads := l.Known && l.Self && c.takenOver(l)
 	c.srv.intake.Turn(leads, c.done.Go, c.ended)
 	if !leads {
-		c.srv.lookForGarbage() // freeGarbage needs the result, on every node that takes writes
+		c.srv.writer.LookForGarbage() // the writer needs the result, on every node that takes writes
 		return
 	}
 	if c.busy.Load() > 0 {
 		return
 	}
-	rests := c.srv.pause.active() || c.srv.machine.Follows() // no key may change during CLIENT PAUSE; a server that the group follows ends the keys itself
+	rests := c.srv.clients.Paused() || c.srv.machine.Follows() // no key may change during CLIENT PAUSE; a server that the group follows ends the keys itself
 	if c.expireOn.Load() && !rests && c.expire() {
 		return
 	}
@@ -140,13 +135,13 @@ func (c *chores) takenOver(l replica.Leader) bool {
 	return false
 }
 
-// propose submits a request of a chore. Once the request is settled, the next turn follows at once, so that a backlog takes less than a tick
+// propose submits a request of a chore. Once the request is decided, the next turn follows at once, so that a backlog takes less than a tick
 // per step.
 func (c *chores) propose(db uint32, args ...[]byte) { c.proposeThen(c.goOn, db, args...) }
 
 func (c *chores) proposeThen(then func(), db uint32, args ...[]byte) {
 	c.busy.Add(1)
-	c.srv.submit(db, args, func([]byte, bool) {
+	c.srv.writer.Submit(db, args, func([]byte, bool) {
 		c.busy.Add(-1)
 		then()
 	})
@@ -162,7 +157,7 @@ func (c *chores) goOn() {
 
 // pause asks for another turn after a short time, which is shorter if nothing was written since the last call.
 func (c *chores) pause() {
-	changed := c.srv.changed.Load()
+	changed := c.srv.writer.Changes()
 	pause := compactPause
 	if changed == c.changed.Swap(changed) {
 		pause = compactPauseIdle
@@ -201,65 +196,27 @@ func (c *chores) expire() bool {
 	return len(due)+len(fields)+len(leases) > 0
 }
 
+// evict proposes to evict keys while the data exceed maxmemory. It reports whether it did.
+func (c *chores) evict() bool {
+	c.busy.Add(1)
+	proposed := c.srv.writer.Evict(func() {
+		c.busy.Add(-1)
+		c.goOn()
+	})
+	if !proposed {
+		c.busy.Add(-1)
+	}
+	return proposed
+}
+
 // compactStep proposes to free a bounded number of the versions that compaction has passed. It reports whether there were any.
 func (c *chores) compactStep() bool {
-	garbage := c.srv.lookForGarbage()
+	garbage := c.srv.writer.LookForGarbage()
 	if garbage == 0 {
 		return false
 	}
-	c.proposeThen(c.pause, 0, compactStepRequest(min(compactPerEntry+garbage/compactHaste, compactPerEntryMax))...)
+	c.proposeThen(c.pause, 0, commit.CompactStep(min(compactPerEntry+garbage/compactHaste, compactPerEntryMax))...)
 	return true
-}
-
-func compactStepRequest(max int) [][]byte {
-	return [][]byte{[]byte(command.CompactStep), strconv.AppendInt(nil, int64(max), 10)}
-}
-
-// lookForGarbage returns how many versions compaction has passed that are not freed yet. It notes the number for freeGarbage.
-func (srv *Server) lookForGarbage() (garbage int) {
-	if srv.machine.RLock() {
-		garbage = srv.machine.Space().Store.Garbage()
-	}
-	srv.machine.RUnlock()
-	srv.garbage.Store(int64(garbage))
-	return garbage
-}
-
-// freeGarbage adds requests to a batch of writes that free the versions which earlier changes superseded. So compaction keeps up with any rate of
-// writes, and needs no entries of its own under load.
-func (srv *Server) freeGarbage(batch *replica.Batch[*sm.Local]) {
-	now := srv.changed.Load()
-	changed := now - srv.counted.Swap(now)
-	pace := srv.freeAtOnce(changed)
-	if srv.garbage.Load() == 0 {
-		srv.owed.Store(0)
-		return
-	}
-	owed := srv.owed.Add(changed)
-	if owed < compactAfter {
-		return
-	}
-	owed = min(owed, max(compactAfter, pace))
-	srv.owed.Add(-owed)
-	for ; owed > 0; owed -= compactAtOnceMax { // several requests, since readers get the store's lock between them
-		batch.Body = sm.AppendCommand(batch.Body, 0, compactStepRequest(compactPerChange*int(min(owed, compactAtOnceMax))))
-		batch.Requests++
-		batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2})
-	}
-}
-
-// freeAtOnce returns for how many changes a batch may free garbage, given the number of changes since the last batch. The result follows that number
-// step by step. If it rose at once, the writes behind a COPY of a million elements would wait for as long as the COPY took. If it did not
-// rise at all, garbage would pile up during a pipeline of such COPYs.
-func (srv *Server) freeAtOnce(changed int64) int64 {
-	pace := srv.pace.Load()
-	if changed > pace {
-		pace = min(changed, 2*pace+compactAtOnceMax)
-	} else {
-		pace -= (pace - changed) / 4
-	}
-	srv.pace.Store(pace)
-	return pace
 }
 
 // baseMemory stands for the memory of a process without data. No key fits into a lower maxmemory.
@@ -273,9 +230,9 @@ const warmPart = 8
 // refused because of old versions.
 func (srv *Server) coolDown() {
 	limit := srv.conf.Bytes("maxmemory")
-	if limit == 0 || srv.room.limit.Load() > 0 {
+	if limit == 0 || srv.writer.Evicts() {
 		srv.machine.WarmBelow(limit / warmPart * (warmPart - 1))
-		srv.guard.noMemory.Store(false)
+		srv.writer.Guard.NoMemory.Store(false)
 		return
 	}
 	memory := srv.memoryUsed()
@@ -287,7 +244,7 @@ func (srv *Server) coolDown() {
 		}
 		memory = srv.memoryUsed()
 	}
-	srv.guard.noMemory.Store(memory.Records+memory.Elements-memory.Warm+memory.Tree+memory.Table+baseMemory > limit)
+	srv.writer.Guard.NoMemory.Store(memory.Records+memory.Elements-memory.Warm+memory.Tree+memory.Table+baseMemory > limit)
 }
 
 // memoryUsed returns the memory that the store takes.
@@ -310,9 +267,7 @@ func (srv *Server) cool(bytes int64) (freed int64) {
 // housekeeping is run once a second, on every node.
 func (c *chores) housekeeping() {
 	srv := c.srv
-	srv.giveUpWithheld()
-	c.endLonelyReads()
-	srv.emptyLonelyCaches()
+	srv.clients.Tidy()
 	srv.group.RaiseSemantics()
 	srv.group.KeepTime(housekeepingEvery)
 	srv.noteLoad()
@@ -320,103 +275,10 @@ func (c *chores) housekeeping() {
 	srv.disk.Check()
 	c.checkQuota()
 	srv.disk.KeepBallast()
-	srv.checkUnread()
 	srv.group.FollowDirectives()
 	if giveWay := srv.group.GiveWay(); giveWay != nil {
 		c.done.Go(giveWay)
 	}
-	c.closeIdle()
 	c.giveBackWhenCalm()
 	c.retain()
-}
-
-// closeIdle closes clients that have sent nothing for the number of seconds in the directive timeout. It spares replicas, monitors, subscribers and
-// clients in a blocking command.
-func (c *chores) closeIdle() {
-	idle := c.srv.conf.Int("timeout")
-	if idle <= 0 {
-		return
-	}
-	before := c.srv.mono() - int64(secondsOf(idle))
-	for _, s := range c.srv.clients.all() {
-		if s.info.lastUsed.Load() < before && s.info.flags.Load()&(flagPubSub|flagBlocked|flagReplica|flagMonitor) == 0 {
-			s.loop.post(func() { s.closeIdle(before) })
-		}
-	}
-}
-
-// History may take 1/historyKept of maxmemory.
-const (
-	historyKept = 4
-	pastBytes   = 64 // memory of one change in history, about
-)
-
-// changesKept returns how many changes history may hold.
-func (srv *Server) changesKept() int64 {
-	kept := orMost(srv.conf.Int("history-max-changes"))
-	if limit := srv.conf.Bytes("maxmemory"); limit > 0 {
-		kept = min(kept, limit/historyKept/pastBytes)
-	}
-	return kept
-}
-
-// orMost returns limit, or the largest number for 0, which means no limit.
-func orMost(limit int64) int64 {
-	if limit == 0 {
-		return math.MaxInt64
-	}
-	return limit
-}
-
-// retain proposes to compact history beyond history-max-age, history-max-changes and history-max-bytes. Exports under way and clients that follow
-// the changes may hold that back, up to limits of their own. Only the leader does this.
-func (c *chores) retain() {
-	srv := c.srv
-	if srv.conf.String("compaction") == "off" {
-		return
-	}
-	if l := srv.replica.Leader(); !l.Known || !l.Self {
-		return
-	}
-	if !srv.machine.RLock() {
-		srv.machine.RUnlock()
-		return
-	}
-	store := srv.machine.Space().Store
-	current, compacted := store.Revision(), store.Compacted()
-	least := store.RevisionBeforeBytes(orMost(srv.conf.Bytes("history-max-bytes")))
-	target := max(store.RevisionBefore(int(srv.changesKept())), least)
-	least = max(least, store.RevisionBefore(srv.changesFollowed()))
-	most := store.RevisionBefore(exportHoldsMax * int(min(srv.changesKept(), math.MaxInt/exportHoldsMax)))
-	srv.machine.RUnlock()
-	target = max(target, c.aged(current))
-	if held := srv.exports.held(); held != 0 {
-		target = max(min(target, held), most)
-	}
-	if held, ok := srv.followedAnywhere(compacted); ok {
-		target = max(min(target, held), least)
-	}
-	if target > compacted && target <= current {
-		c.propose(0, []byte("COMPACT"), strconv.AppendUint(nil, target, 10))
-	}
-}
-
-// aged returns the revision that was current history-max-age ago, or 0 if that is not known or if there is no such limit. It knows only the revisions
-// that this process has sampled.
-func (c *chores) aged(current uint64) (rev uint64) {
-	now := c.srv.mono()
-	if n := len(c.samples); n == 0 || c.samples[n-1].rev != current && now-c.samples[n-1].at >= int64(ageSample) {
-		c.samples = append(c.samples, revisionAt{now, current})
-	}
-	age := c.srv.conf.Int("history-max-age")
-	if age == 0 {
-		c.samples = nil
-		return 0
-	}
-	limit := now - age*int64(time.Millisecond)
-	for len(c.samples) > 0 && c.samples[0].at <= limit {
-		rev = c.samples[0].rev
-		c.samples = c.samples[1:]
-	}
-	return rev
 }

@@ -3,6 +3,8 @@ package server
 import (
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestWritesOfFollowersFree: what compaction passed goes with the writes of whichever node. The leader's own steps are entries beside those,
@@ -19,29 +21,14 @@ func TestWritesOfFollowersFree(t *testing.T) {
 	if got := follower.do(t, "COMPACT 10").String(); got != "OK" {
 		t.Fatal(got)
 	}
-	holds(t, "the follower knows of garbage", func() bool { return follower.garbage.Load() > 0 })
-	some := "MSET" + strings.Repeat(" k v", compactAfter/4)
-	holds(t, "its writes free it", func() bool {
+	if follower.freed().garbage == 0 {
+		t.Fatal("there is no garbage to free")
+	}
+	some := "MSET" + strings.Repeat(" k v", 256)
+	talk.Until(t, "its writes free it", func() bool {
 		follower.do(t, some)
-		return follower.lookForGarbage() == 0
+		return follower.freed().garbage == 0
 	})
-}
-
-// TestGarbageOfManyChanges: what a pipeline of COPYs leaves is freed as quickly as it comes, and one COPY of a million elements is not freed at once.
-func TestGarbageOfManyChanges(t *testing.T) {
-	const many = 300_000
-	srv := &Server{}
-	once := srv.freeAtOnce(1_000_000)
-	if next := srv.freeAtOnce(1); once > compactAtOnceMax || next > compactAtOnceMax {
-		t.Errorf("behind a million changes batches free for %d and %d", once, next)
-	}
-	var freed int64
-	for range 100 { // every other batch is made up before the last one was applied
-		freed += srv.freeAtOnce(many) + srv.freeAtOnce(0)
-	}
-	if freed < 90*many {
-		t.Errorf("batches free for %d changes in 100 times %d", freed, many)
-	}
 }
 
 // TestHistoryAges: what was superseded longer ago than history-max-age can be read no more, though nothing else limits the history.
@@ -56,7 +43,7 @@ func TestHistoryAges(t *testing.T) {
 		return r.String()
 	}
 	do("SET", "k", "first")
-	holds(t, "the first revision is compacted", func() bool {
+	talk.Until(t, "the first revision is compacted", func() bool {
 		do("SET", "k", "v")
 		return strings.Contains(do("AT", "1", "GET", "k"), "COMPACTED")
 	})

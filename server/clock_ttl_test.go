@@ -13,8 +13,8 @@ func TestTimeToLiveIsNoMoreThanAskedFor(t *testing.T) {
 	for range 3 { // starts, as each is at another fraction of a millisecond
 		c := startNode(t).dial(t)
 		for range 50 {
-			c.want(fmt.Sprintf("SET k v PXAT %d", time.Now().UnixMilli()+life), "OK")
-			if got := c.do("PTTL k"); !within(got, life) {
+			c.Want(fmt.Sprintf("SET k v PXAT %d", time.Now().UnixMilli()+life), "OK")
+			if got := c.Say("PTTL k"); !within(got, life) {
 				t.Fatalf("PTTL = %s, want %d at most", got, life)
 			}
 		}

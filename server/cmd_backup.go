@@ -6,22 +6,27 @@ import (
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 // backupCommands returns the commands that `redoubt backup` sends to a node.
-func backupCommands() []sessionCommand {
+func (srv *Server) backupCommands() []sessionCommand {
 	one := func(name, syntax, summary, cost string, arity command.Arity, f run) sessionCommand {
-		return grouped("redoubt", costing(cost, node(name, syntax, summary, "redoubt", arity, operatorFlags|command.NoMulti, acl.Dangerous, f)))
+		return declare.Grouped("redoubt", declare.Costing(cost, declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|command.NoMulti, acl.Dangerous, f)))
 	}
-	return []sessionCommand{grouped("redoubt", node("BACKUP", "", "A container for commands that copy all data.", "redoubt", command.AtLeast(2), 0, 0, nil,
-		one("START", "[revision]", "Pins all data as of a revision, by default the current one, and tells what it is.", "O(N) with N keys and elements", command.Between(2, 3), backupStart),
-		one("READ", "id", "Returns the next piece of a backup, and null behind the last.", "O(1)", command.Exactly(3), backupRead),
-		one("STOP", "id", "Ends a backup before it is read to its end.", "O(1)", command.Exactly(3), backupStop),
-		helpOf("redoubt", "BACKUP", acl.Slow,
+	return []sessionCommand{declare.Grouped("redoubt", declare.Node("BACKUP", "", "A container for commands that copy all data.", "redoubt", command.AtLeast(2), 0, 0, nil,
+		one("START", "[revision]", "Pins all data as of a revision, by default the current one, and tells what it is.", "O(N) with N keys and elements", command.Between(2, 3), srv.backupStart),
+		one("READ", "id", "Returns the next piece of a backup, and null behind the last.", "O(1)", command.Exactly(3), srv.backupRead),
+		one("STOP", "id", "Ends a backup before it is read to its end.", "O(1)", command.Exactly(3), srv.backupStop),
+		declare.Help[*clients.Session]("redoubt", "BACKUP", acl.Slow,
 			"START [<revision>]", "    Pin all data as of a revision. Use redoubt backup, which writes and checks a file.",
 			"READ <id>", "    Return the next piece.",
 			"STOP <id>", "    End a backup."),
@@ -30,18 +35,18 @@ func backupCommands() []sessionCommand {
 
 // backupStart is BACKUP START. Without a revision, the backup has every write that was acknowledged before the command, unless the connection is
 // READONLY.
-func backupStart(s *session, args [][]byte) resp.Value {
+func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 	rev := uint64(0)
 	if len(args) == 3 {
 		var ok bool
-		if rev, ok = parseUint(args[2]); !ok || rev == 0 {
-			return errNotInteger
+		if rev, ok = argv.Uint(args[2]); !ok || rev == 0 {
+			return argv.ErrNotInteger
 		}
 	}
-	srv, stale := s.srv, s.stale
-	return s.later(func() resp.Value {
-		if !stale && srv.awaitReadIndex() != nil {
-			return noQuorum
+	stale := s.Peer().Stale
+	return s.Later(func() resp.Value {
+		if !stale && srv.writer.AwaitReadIndex() != nil {
+			return commit.NoQuorum
 		}
 		id, b, err := srv.startBackup(rev)
 		if err != nil {
@@ -56,13 +61,6 @@ func backupStart(s *session, args [][]byte) resp.Value {
 	})
 }
 
-// awaitReadIndex returns when this node has applied everything that was committed before the call. It blocks, so a loop must not call it.
-func (srv *Server) awaitReadIndex() error {
-	done := make(chan error, 1)
-	srv.replica.ReadIndex(func(err error) { done <- err })
-	return <-done
-}
-
 func backupFault(err error) resp.Value {
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
@@ -70,16 +68,16 @@ func backupFault(err error) resp.Value {
 	case errors.Is(err, mvcc.ErrFuture):
 		return command.ErrorReply(mvcc.ErrFuture)
 	}
-	return resp.Error("ERR " + oneLine(err.Error()))
+	return resp.Error("ERR " + words.OneLine(err.Error()))
 }
 
-func backupRead(s *session, args [][]byte) resp.Value {
-	id, ok := parseUint(args[2])
+func (srv *Server) backupRead(s *clients.Session, args [][]byte) resp.Value {
+	id, ok := argv.Uint(args[2])
 	if !ok {
-		return errNotInteger
+		return argv.ErrNotInteger
 	}
-	return s.later(func() resp.Value {
-		piece, err := s.srv.backups.read(id)
+	return s.Later(func() resp.Value {
+		piece, err := srv.backups.read(id)
 		switch {
 		case err != nil:
 			return backupFault(err)
@@ -90,12 +88,12 @@ func backupRead(s *session, args [][]byte) resp.Value {
 	})
 }
 
-func backupStop(s *session, args [][]byte) resp.Value {
-	id, ok := parseUint(args[2])
+func (srv *Server) backupStop(_ *clients.Session, args [][]byte) resp.Value {
+	id, ok := argv.Uint(args[2])
 	if !ok {
-		return errNotInteger
+		return argv.ErrNotInteger
 	}
-	if !s.srv.backups.drop(id) {
+	if !srv.backups.drop(id) {
 		return resp.Error("ERR " + errNoBackup.Error())
 	}
 	return resp.OK()

@@ -2,6 +2,8 @@ package server
 
 import (
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -33,52 +35,52 @@ var refusedOfSlots = []struct {
 }
 
 // clusterCommands returns the declarations of CLUSTER and ASKING, for clients and tools that expect a node of Redis Cluster.
-func clusterCommands() []sessionCommand {
+func (srv *Server) clusterCommands() []sessionCommand {
 	one := func(name, summary, since string, f run) sessionCommand {
-		return grouped("cluster", node(name, "", summary, since, command.Exactly(2), anytimeFlags, 0, f))
+		return declare.Grouped("cluster", declare.Node(name, "", summary, since, command.Exactly(2), declare.Anytime, 0, f))
 	}
 	shown := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f run) sessionCommand {
-		return grouped("cluster", node(name, syntax, summary+" Needs cluster-enabled.", since, arity, flags|command.Stale, 0, inCluster(f)))
+		return declare.Grouped("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity, flags|command.Stale, 0, srv.inCluster(f)))
 	}
 	subcommands := []sessionCommand{
-		one("INFO", "Returns information about the state of a node.", "3.0.0", clusterInfo),
-		one("MYID", "Returns the ID of a node.", "3.0.0", clusterMyID),
+		one("INFO", "Returns information about the state of a node.", "3.0.0", srv.clusterInfo),
+		one("MYID", "Returns the ID of a node.", "3.0.0", srv.clusterMyID),
 		shown("KEYSLOT", "key", "Returns the hash slot for a key.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
-		shown("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(*session, [][]byte) resp.Value { return resp.Array() }),
-		shown("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(s *session, _ [][]byte) resp.Value { return resp.BulkString(s.srv.replID()) }),
-		shown("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, clusterNodes),
-		shown("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, clusterReplicas),
-		shown("SHARDS", "", "Returns the members as one shard.", "7.0.0", command.Exactly(2), 0, clusterShards),
-		shown("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, clusterReplicas),
-		shown("SLOTS", "", "Returns the members that answer, the leader first, as those that have all slots.", "3.0.0", command.Exactly(2), 0, clusterSlots),
-		helpOf("5.0.0", "CLUSTER", acl.Slow,
+		shown("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(*clients.Session, [][]byte) resp.Value { return resp.Array() }),
+		shown("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(s *clients.Session, _ [][]byte) resp.Value { return resp.BulkString(srv.replID()) }),
+		shown("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, srv.clusterNodes),
+		shown("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
+		shown("SHARDS", "", "Returns the members as one shard.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
+		shown("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
+		shown("SLOTS", "", "Returns the members that answer, the leader first, as those that have all slots.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
+		declare.Help[*clients.Session]("5.0.0", "CLUSTER", acl.Slow,
 			"INFO", "    Return information about the cluster.",
 			"MYID", "    Return the node id.",
 			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS", "    Answer as a Redis Cluster of one shard, with cluster-enabled."),
 	}
 	for _, c := range refusedOfSlots {
-		f := func(*session, [][]byte) resp.Value { return errFixedSlots }
+		f := func(*clients.Session, [][]byte) resp.Value { return errFixedSlots }
 		if c.flags == 0 {
-			f = func(*session, [][]byte) resp.Value { return errKeysOfSlots }
+			f = func(*clients.Session, [][]byte) resp.Value { return errKeysOfSlots }
 		}
-		subcommands = append(subcommands, grouped("cluster", node(c.name, c.syntax, "Refused: every node has every key.", c.since, c.arity, c.flags|command.Stale, 0, inCluster(f))))
+		subcommands = append(subcommands, declare.Grouped("cluster", declare.Node(c.name, c.syntax, "Refused: every node has every key.", c.since, c.arity, c.flags|command.Stale, 0, srv.inCluster(f))))
 	}
-	asking := inCluster(func(*session, [][]byte) resp.Value { return resp.OK() })
+	asking := srv.inCluster(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
 	return []sessionCommand{
-		grouped("cluster", node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0, 0, nil, subcommands...)),
-		grouped("cluster", node("ASKING", "", "Does nothing, as no slot moves. Needs cluster-enabled.", "3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
+		declare.Grouped("cluster", declare.Node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0, 0, nil, subcommands...)),
+		declare.Grouped("cluster", declare.Node("ASKING", "", "Does nothing, as no slot moves. Needs cluster-enabled.", "3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
 	}
 }
 
 // clusterInfo runs CLUSTER INFO. The state is "fail" while no leader is known, because linearizable reads and writes wait then.
-func clusterInfo(s *session, _ [][]byte) resp.Value {
-	info := s.srv.replica.Info()
+func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
+	info := srv.replica.Info()
 	state := "ok"
 	if !info.Leader.Known {
 		state = "fail"
 	}
 	var w infoWriter
-	shown := s.srv.showsCluster()
+	shown := srv.showsCluster()
 	if !shown { // not a field of Redis, which refuses CLUSTER INFO without cluster mode
 		w.field("cluster_enabled", 0)
 	}
@@ -99,6 +101,6 @@ func clusterInfo(s *session, _ [][]byte) resp.Value {
 	return resp.Verbatim(w.String())
 }
 
-func clusterMyID(s *session, _ [][]byte) resp.Value {
-	return resp.BulkString(clusterID(s.srv.replica.ID()))
+func (srv *Server) clusterMyID(_ *clients.Session, _ [][]byte) resp.Value {
+	return resp.BulkString(clusterID(srv.replica.ID()))
 }

@@ -4,24 +4,31 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 // configCommands returns the declarations of CONFIG. Package conf has the table of directives.
-func configCommands() []sessionCommand {
-	const flags = operatorFlags | anytimeFlags
-	return []sessionCommand{node("CONFIG", "", "A container for server configuration commands.", "2.0.0", command.AtLeast(2), 0, 0, nil,
-		costing("O(N) when N is the number of configuration parameters provided",
-			node("GET", "parameter [parameter ...]", "Returns the effective values of configuration parameters.", "2.0.0", command.AtLeast(3), flags, 0, configGet)),
-		helpOf("5.0.0", "CONFIG", 0,
+func (srv *Server) configCommands() []sessionCommand {
+	const flags = declare.Operator | declare.Anytime
+	return []sessionCommand{declare.Node("CONFIG", "", "A container for server configuration commands.", "2.0.0", command.AtLeast(2), 0, 0, nil,
+		declare.Costing("O(N) when N is the number of configuration parameters provided",
+			declare.Node("GET", "parameter [parameter ...]", "Returns the effective values of configuration parameters.", "2.0.0", command.AtLeast(3), flags, 0, srv.configGet)),
+		declare.Help[*clients.Session]("5.0.0", "CONFIG", 0,
 			"GET <pattern>",
 			"    Return parameters matching the glob-like <pattern> and their values.",
 			"SET <directive> <value>",
@@ -30,15 +37,15 @@ func configCommands() []sessionCommand {
 			"    Reset statistics reported by the INFO command.",
 			"REWRITE",
 			"    Rewrite the configuration file."),
-		node("RESETSTAT", "", "Resets the server's statistics.", "2.0.0", command.Exactly(2), flags, 0, configResetStat),
-		node("REWRITE", "", "Persists the effective configuration to file.", "2.8.0", command.Exactly(2), flags, 0, configRewrite),
-		hinted("response_policy:all_succeeded", hinted("request_policy:all_nodes", costing("O(N) when N is the number of configuration parameters provided",
-			node("SET", "parameter value [parameter value ...]", "Sets configuration parameters in-flight.", "2.0.0", command.AtLeast(4), flags, 0, configSet)))),
+		declare.Node("RESETSTAT", "", "Resets the server's statistics.", "2.0.0", command.Exactly(2), flags, 0, srv.configResetStat),
+		declare.Node("REWRITE", "", "Persists the effective configuration to file.", "2.8.0", command.Exactly(2), flags, 0, srv.configRewrite),
+		declare.Hinted("response_policy:all_succeeded", declare.Hinted("request_policy:all_nodes", declare.Costing("O(N) when N is the number of configuration parameters provided",
+			declare.Node("SET", "parameter value [parameter value ...]", "Sets configuration parameters in-flight.", "2.0.0", command.AtLeast(4), flags, 0, srv.configSet)))),
 	)}
 }
 
-func configGet(s *session, args [][]byte) resp.Value {
-	found := s.srv.conf.Get(args[2:]...)
+func (srv *Server) configGet(_ *clients.Session, args [][]byte) resp.Value {
+	found := srv.conf.Get(args[2:]...)
 	pairs := make([]resp.Value, 0, 2*len(found))
 	for _, p := range found {
 		pairs = append(pairs, resp.BulkString(p[0]), resp.BulkString(p[1]))
@@ -46,23 +53,23 @@ func configGet(s *session, args [][]byte) resp.Value {
 	return resp.Map(pairs...)
 }
 
-func configSet(s *session, args [][]byte) resp.Value {
+func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 	if len(args)%2 != 0 {
-		return errSyntax
+		return argv.ErrSyntax
 	}
 	pairs := make([][2]string, 0, len(args)/2-1)
 	for i := 2; i < len(args); i += 2 {
 		pairs = append(pairs, [2]string{string(args[i]), string(args[i+1])})
 	}
-	changed, err := s.srv.conf.Check(isLocal(s.conn), pairs)
-	if password, ok := passwordOf(s.srv.conf, pairs); err == nil && ok && s.srv.usersInForce() {
-		return s.setPassword(password, clusterPairs(s.srv.conf, changed), pairs)
+	changed, err := srv.conf.Check(s.Peer().Local, pairs)
+	if password, ok := passwordOf(srv.conf, pairs); err == nil && ok && srv.users.InForce() {
+		return srv.setPassword(s, password, clusterPairs(srv.conf, changed), pairs)
 	}
-	if shared := clusterPairs(s.srv.conf, changed); err == nil && len(shared) > 0 {
-		s.setShared(shared, pairs)
+	if shared := clusterPairs(srv.conf, changed); err == nil && len(shared) > 0 {
+		srv.setShared(s, shared, pairs)
 		return resp.None
 	}
-	if err := s.srv.conf.ChangeAs(isLocal(s.conn), pairs, s.srv.reviewConf); err != nil {
+	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
 		return resp.Error("ERR " + err.Error())
 	}
 	return resp.OK()
@@ -143,29 +150,31 @@ func canListen(next *conf.View) bool {
 }
 
 // configRewrite runs CONFIG REWRITE. It also writes the users that the cluster shares, unless they have a file of their own.
-func configRewrite(s *session, _ [][]byte) resp.Value {
-	if s.srv.conf.File() == "" || s.srv.users.File() != "" || !s.srv.users.Shared() {
-		return s.rewritten(s.srv.conf.Rewrite())
+func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
+	if srv.conf.File() == "" || srv.users.File() != "" || !srv.users.Shared() {
+		return srv.rewritten(srv.conf.Rewrite())
 	}
-	return s.savingUsers(func(list []*acl.User) resp.Value {
-		return s.rewritten(s.srv.conf.RewriteUsers(userWords(list)))
+	list := srv.users.All()
+	seen := func(now accounts.State) ([]keyspace.User, error) { return now.Seen(list), nil }
+	return s.ChangeUsers(seen, func() resp.Value {
+		return srv.rewritten(srv.conf.RewriteUsers(userWords(list)))
 	})
 }
 
-func (s *session) rewritten(err error) resp.Value {
+func (srv *Server) rewritten(err error) resp.Value {
 	switch {
 	case errors.Is(err, conf.ErrNoFile):
 		return resp.Error("ERR " + err.Error())
 	case err != nil:
-		s.srv.log.Warn("CONFIG REWRITE failed", "err", err)
+		srv.log.Warn("CONFIG REWRITE failed", "err", err)
 		return resp.Error("ERR Rewriting config file: " + err.Error())
 	}
-	s.srv.log.Warn("CONFIG REWRITE executed with success.")
+	srv.log.Warn("CONFIG REWRITE executed with success.")
 	return resp.OK()
 }
 
-func configResetStat(s *session, _ [][]byte) resp.Value {
-	s.srv.resetStats()
+func (srv *Server) configResetStat(_ *clients.Session, _ [][]byte) resp.Value {
+	srv.resetStats()
 	return resp.OK()
 }
 
@@ -181,21 +190,69 @@ func clusterPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 }
 
 // setShared runs a CONFIG SET that names directives of the whole cluster. Those go through the log first. Then all pairs are set on this node.
-func (s *session) setShared(shared, pairs [][2]string) {
-	s.wait()
-	s.srv.submit(0, members.ConfigRequest(shared), func(_ []byte, failed bool) {
-		s.loop.post(func() {
-			s.loop.enter()
-			defer s.loop.leave()
+func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) {
+	finish := s.Wait()
+	srv.writer.Submit(0, members.ConfigRequest(shared), func(_ []byte, failed bool) {
+		finish(func() resp.Value {
 			if failed {
-				s.finish(noQuorum)
-				return
+				return commit.NoQuorum
 			}
-			if err := s.srv.conf.ChangeAs(isLocal(s.conn), pairs, s.srv.reviewConf); err != nil {
-				s.finish(resp.Error("ERR " + err.Error()))
-				return
+			if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
+				return resp.Error("ERR " + err.Error())
 			}
-			s.finish(resp.OK())
+			return resp.OK()
 		})
 	})
+}
+
+// applyConf puts changed directives about the node into force. The packages clients and commit follow their own.
+func (srv *Server) applyConf(changed []string) {
+	view := srv.conf.View()
+	if slices.ContainsFunc(changed, isTLS) && view.Int("tls-port") != 0 {
+		srv.secure.Use()
+	}
+	if slices.Contains(changed, "requirepass") && !srv.users.InForce() {
+		srv.users.GivePassword(view.String("requirepass"))
+	}
+	if srv.replica != nil && (slices.Contains(changed, "heartbeat-interval") || slices.Contains(changed, "election-timeout")) {
+		srv.log.Info("heartbeat-interval and election-timeout count from the next start of this member on")
+	}
+	if srv.chores != nil {
+		srv.chores.goOn()
+	}
+	if srv.machine != nil && (slices.Contains(changed, "maxmemory") || slices.Contains(changed, "maxmemory-policy")) {
+		srv.coolDown()
+	}
+}
+
+// setPassword is CONFIG SET with requirepass. All members must agree on the password, so it enters the log before this node changes its
+// configuration.
+func (srv *Server) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
+	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
+		if len(shared) > 0 {
+			srv.writer.Submit(0, members.ConfigRequest(shared), nil)
+		}
+		if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
+			return resp.Error("ERR " + err.Error())
+		}
+		return resp.OK()
+	})
+}
+
+// passwordOf returns the new value of requirepass, if that is among the directives to be set.
+func passwordOf(set *conf.Set, pairs [][2]string) (password string, found bool) {
+	for _, p := range pairs {
+		if d, ok := set.Lookup(p[0]); ok && d.Name == "requirepass" {
+			password, found = p[1], true
+		}
+	}
+	return password, found
+}
+
+// userWords returns the users as lines of the configuration file, each split into words.
+func userWords(list []*acl.User) (lines [][]string) {
+	for _, u := range list {
+		lines = append(lines, u.Words())
+	}
+	return lines
 }

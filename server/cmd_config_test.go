@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestFewerDatabases: a start does not put keys out of reach.
@@ -32,7 +33,7 @@ func TestFewerDatabases(t *testing.T) {
 // TestStartOverConfigSet: a start that undoes a CONFIG SET for the whole cluster says what it was.
 func TestStartOverConfigSet(t *testing.T) {
 	t.Parallel()
-	var log lockedBuffer
+	var log talk.Log
 	n := newGroupNode(t)
 	n.log = &log
 	n.open(t, "--history-max-age", "300s")

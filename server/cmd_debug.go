@@ -6,6 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -23,22 +26,22 @@ type debugSub struct {
 
 // debugSubs returns the subcommands that the tests of Redis and of client libraries need. Some of them do nothing here. Other
 // subcommands that only concern internals of Redis are missing.
-func debugSubs() []debugSub {
+func (srv *Server) debugSubs() []debugSub {
 	return []debugSub{
 		{"CHANGE-REPL-ID", command.Exactly(2), "CHANGE-REPL-ID", "Does nothing: the id is that of the cluster.", debugOK},
-		{"CLIENT-EVICTION", command.Exactly(2), "CLIENT-EVICTION", "Show low level client eviction pools info (maxmemory-clients).", debugClientEviction},
-		{"DIGEST", command.Exactly(2), "DIGEST", "Output a hex signature representing the current DB content.", debugDigest},
+		{"CLIENT-EVICTION", command.Exactly(2), "CLIENT-EVICTION", "Show low level client eviction pools info (maxmemory-clients).", srv.debugClientEviction},
+		{"DIGEST", command.Exactly(2), "DIGEST", "Output a hex signature representing the current DB content.", srv.debugDigest},
 		{"DIGEST-VALUE", command.AtLeast(3), "DIGEST-VALUE <key> [<key> ...]", "Output a hex signature of the values of all the specified keys.", debugDigestValue},
 		{"ERROR", command.Exactly(3), "ERROR <string>", "Return a Redis protocol error with <string> as message. Useful for clients unit tests to simulate Redis errors.", debugError},
-		{"LOADAOF", command.Exactly(2), "LOADAOF", "Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", debugFlush},
-		{"LOG", command.Exactly(3), "LOG <message>", "Write <message> to the server log.", debugLog},
-		{"OBJECT", command.AtLeast(3), "OBJECT <key>", "Show low level info about `key` and associated value.", debugObject},
-		{"POPULATE", command.Between(3, 5), "POPULATE <count> [<prefix>] [<size>]", "Create <count> string keys named key:<num>. If <prefix> is specified then it is used instead of the 'key' prefix.", debugPopulate},
+		{"LOADAOF", command.Exactly(2), "LOADAOF", "Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
+		{"LOG", command.Exactly(3), "LOG <message>", "Write <message> to the server log.", srv.debugLog},
+		{"OBJECT", command.AtLeast(3), "OBJECT <key>", "Show low level info about `key` and associated value.", srv.debugObject},
+		{"POPULATE", command.Between(3, 5), "POPULATE <count> [<prefix>] [<size>]", "Create <count> string keys named key:<num>. If <prefix> is specified then it is used instead of the 'key' prefix.", srv.debugPopulate},
 		{"PROTOCOL", command.Exactly(3), "PROTOCOL <type>", "Reply with a test value of the specified type. <type> can be: string, integer, double, bignum, null, array, set, map, attrib, push, verbatim, true, false.", debugProtocol},
 		{"QUICKLIST-PACKED-THRESHOLD", command.Exactly(3), "QUICKLIST-PACKED-THRESHOLD <size>", "Does nothing: lists are not packed.", debugOK},
-		{"RELOAD", command.AtLeast(2), "RELOAD [option ...]", "Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", debugFlush},
+		{"RELOAD", command.AtLeast(2), "RELOAD [option ...]", "Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
 		{"REPLYBUFFER", command.Exactly(4), "REPLYBUFFER RESIZING <0|1>", "Does nothing: reply buffers are given back when they are empty.", debugOK},
-		{"SET-ACTIVE-EXPIRE", command.Exactly(3), "SET-ACTIVE-EXPIRE <0|1>", "Setting it to 0 disables expiring keys in background when they are not accessed. Setting it to 1 reenables it.", debugActiveExpire},
+		{"SET-ACTIVE-EXPIRE", command.Exactly(3), "SET-ACTIVE-EXPIRE <0|1>", "Setting it to 0 disables expiring keys in background when they are not accessed. Setting it to 1 reenables it.", srv.debugActiveExpire},
 		{"SET-DISABLE-DENY-SCRIPTS", command.Exactly(3), "SET-DISABLE-DENY-SCRIPTS <0|1>", "Does nothing: scripts may call DEBUG PROTOCOL, and nothing else that is of one node.", debugOK},
 		{"SET-SKIP-CHECKSUM-VALIDATION", command.Exactly(3), "SET-SKIP-CHECKSUM-VALIDATION <0|1>", "Does nothing: checksums are always checked.", debugOK},
 		{"SLEEP", command.Exactly(3), "SLEEP <seconds>", "Let this connection wait for <seconds>, as if its command took that long. Others are served meanwhile.", debugSleep},
@@ -46,39 +49,34 @@ func debugSubs() []debugSub {
 	}
 }
 
-func debugCommands() []sessionCommand {
-	return []sessionCommand{costing("Depends on subcommand.",
-		node("DEBUG", "subcommand [arg [arg ...]]", "A container for debugging commands.", "1.0.0", command.AtLeast(2), operatorFlags|anytimeFlags|command.Protected, 0, debugCommand))}
+func (srv *Server) debugCommands() []sessionCommand {
+	return []sessionCommand{declare.Costing("Depends on subcommand.",
+		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "A container for debugging commands.", "1.0.0", command.AtLeast(2), declare.Operator|declare.Anytime|command.Protected, 0, srv.debugCommand))}
 }
 
-func debugCommand(s *session, args [][]byte) resp.Value {
-	if len(args) == 2 && is(args[1], "HELP") {
-		return debugHelp()
+func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
+	if len(args) == 2 && argv.Is(args[1], "HELP") {
+		return srv.debugHelp()
 	}
-	for _, sub := range debugSubs() {
-		if is(args[1], sub.name) && sub.arity.Allows(len(args)) {
+	for _, sub := range srv.debugSubs() {
+		if argv.Is(args[1], sub.name) && sub.arity.Allows(len(args)) {
 			return sub.run(s, args)
 		}
 	}
-	return wrongSubcommand("DEBUG", args[1])
+	return argv.WrongSubcommand("DEBUG", args[1])
 }
 
-// wrongSubcommand returns the error of a command that parses its subcommands itself, such as DEBUG.
-func wrongSubcommand(name string, sub []byte) resp.Value {
-	return resp.Error("ERR unknown subcommand or wrong number of arguments for '" + clip(sub, 128) + "'. Try " + name + " HELP.")
-}
-
-func debugHelp() resp.Value {
+func (srv *Server) debugHelp() resp.Value {
 	var lines []string
-	for _, sub := range debugSubs() {
+	for _, sub := range srv.debugSubs() {
 		lines = append(lines, sub.syntax, "    "+sub.help)
 	}
-	return helpText("DEBUG", lines...)
+	return declare.HelpText("DEBUG", lines...)
 }
 
-func debugOK(*session, [][]byte) resp.Value { return resp.OK() }
+func debugOK(*clients.Session, [][]byte) resp.Value { return resp.OK() }
 
-func debugError(_ *session, args [][]byte) resp.Value {
+func debugError(_ *clients.Session, args [][]byte) resp.Value {
 	return resp.Error(strings.Map(func(r rune) rune {
 		if r == '\r' || r == '\n' {
 			return ' '
@@ -87,14 +85,14 @@ func debugError(_ *session, args [][]byte) resp.Value {
 	}, string(args[2])))
 }
 
-func debugLog(s *session, args [][]byte) resp.Value {
-	s.srv.log.Warn("DEBUG LOG: " + string(args[2]))
+func (srv *Server) debugLog(_ *clients.Session, args [][]byte) resp.Value {
+	srv.log.Warn("DEBUG LOG: " + string(args[2]))
 	return resp.OK()
 }
 
-func debugActiveExpire(s *session, args [][]byte) resp.Value {
+func (srv *Server) debugActiveExpire(_ *clients.Session, args [][]byte) resp.Value {
 	n, _ := strconv.Atoi(string(args[2]))
-	s.srv.chores.expireOn.Store(n != 0)
+	srv.chores.expireOn.Store(n != 0)
 	return resp.OK()
 }
 
@@ -102,40 +100,40 @@ func debugActiveExpire(s *session, args [][]byte) resp.Value {
 const debugSleepMax = 3600
 
 // debugSleep implements DEBUG SLEEP for one client. In Redis the whole server sleeps; here that would disturb the other nodes too.
-func debugSleep(s *session, args [][]byte) resp.Value {
+func debugSleep(s *clients.Session, args [][]byte) resp.Value {
 	seconds, err := strconv.ParseFloat(string(args[2]), 64)
 	if err != nil || math.IsNaN(seconds) {
 		seconds = 0
 	}
-	s.wait()
-	time.AfterFunc(time.Duration(max(0, min(seconds, debugSleepMax))*float64(time.Second)), func() { s.answer(resp.OK()) })
+	finish := s.Wait()
+	time.AfterFunc(time.Duration(max(0, min(seconds, debugSleepMax))*float64(time.Second)), func() { finish(resp.OK) })
 	return resp.None
 }
 
 // debugFlush implements DEBUG RELOAD and DEBUG LOADAOF, with which Redis reads its data from disk again. Here that would take a restart of the node.
 // So debugFlush only makes sure that the files on disk hold all data.
-func debugFlush(s *session, _ [][]byte) resp.Value {
-	return s.later(func() resp.Value {
-		if !s.srv.saves.start(false) {
+func (srv *Server) debugFlush(s *clients.Session, _ [][]byte) resp.Value {
+	return s.Later(func() resp.Value {
+		if !srv.saves.start(false) {
 			return errSaving
 		}
-		if err := s.srv.flush(); err != nil {
+		if err := srv.flush(); err != nil {
 			return resp.Error("ERR Error trying to load the RDB dump, check server logs.")
 		}
 		return resp.OK()
 	})
 }
 
-func debugStringMatch(_ *session, args [][]byte) resp.Value {
+func debugStringMatch(_ *clients.Session, args [][]byte) resp.Value {
 	if glob.Match(args[2], args[3]) {
 		return resp.Int(1)
 	}
 	return resp.Int(0)
 }
 
-func debugObject(s *session, args [][]byte) resp.Value {
+func (srv *Server) debugObject(s *clients.Session, args [][]byte) resp.Value {
 	key := append([]byte(nil), args[2]...)
-	s.readThen(func(view *keyspace.View) resp.Value {
+	s.Read(func(view *keyspace.View) resp.Value {
 		it, ok := view.Lookup(key)
 		if !ok {
 			return resp.Error("ERR no such key")
@@ -147,12 +145,17 @@ func debugObject(s *session, args [][]byte) resp.Value {
 		}
 		idle := view.IdleTime(it) / 1000
 		return resp.Simple("Value at:0x" + strconv.FormatUint(uint64(it.Ref), 16) + " refcount:1 encoding:" + encoding +
-			" serializedlength:" + strconv.Itoa(len(value)+1) + " lru:" + strconv.FormatInt(s.srv.clock.Nanos()/int64(time.Second)-idle, 10) +
+			" serializedlength:" + strconv.Itoa(len(value)+1) + " lru:" + strconv.FormatInt(srv.clock.Nanos()/int64(time.Second)-idle, 10) +
 			" lru_seconds_idle:" + strconv.FormatInt(idle, 10))
 	})
 	return resp.None
 }
 
-func debugProtocol(s *session, args [][]byte) resp.Value {
-	return command.ProtocolExample(args[2], s.proto)
+func debugProtocol(s *clients.Session, args [][]byte) resp.Value {
+	return command.ProtocolExample(args[2], s.Peer().Proto)
+}
+
+// debugClientEviction shows how many clients of each class may be closed, and their memory.
+func (srv *Server) debugClientEviction(_ *clients.Session, _ [][]byte) resp.Value {
+	return resp.Verbatim(string(srv.clients.Count().Classes()))
 }

@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
@@ -83,15 +86,14 @@ const digestChunk = 1000
 
 // debugDigest implements DEBUG DIGEST. It holds the store's read lock while it walks over all keys, so that the digest is of one moment. Writes wait
 // meanwhile.
-func debugDigest(s *session, _ [][]byte) resp.Value {
-	srv := s.srv
-	return s.later(func() resp.Value {
-		if err := srv.tick(); err != nil { // then due keys have ended, and this node has applied all earlier writes
-			return noQuorum
+func (srv *Server) debugDigest(s *clients.Session, _ [][]byte) resp.Value {
+	return s.Later(func() resp.Value {
+		if err := srv.writer.Tick(); err != nil { // then due keys have ended, and this node has applied all earlier writes
+			return commit.NoQuorum
 		}
 		defer srv.machine.RUnlock()
 		if !srv.machine.RLock() {
-			return noQuorum
+			return commit.NoQuorum
 		}
 		var sum digest
 		for _, db := range srv.machine.Space().Store.View().Databases() {
@@ -107,9 +109,9 @@ func debugDigest(s *session, _ [][]byte) resp.Value {
 	})
 }
 
-func debugDigestValue(s *session, args [][]byte) resp.Value {
-	keys := cloneArgs(args[2:])
-	s.readThen(func(view *keyspace.View) resp.Value {
+func debugDigestValue(s *clients.Session, args [][]byte) resp.Value {
+	keys := argv.Clone(args[2:])
+	s.Read(func(view *keyspace.View) resp.Value {
 		list := make([]resp.Value, len(keys))
 		for i, key := range keys {
 			var d digest
@@ -130,7 +132,7 @@ const (
 )
 
 // debugPopulate implements DEBUG POPULATE. It does not change keys that exist already.
-func debugPopulate(s *session, args [][]byte) resp.Value {
+func (srv *Server) debugPopulate(s *clients.Session, args [][]byte) resp.Value {
 	count, err := strconv.ParseInt(string(args[2]), 10, 64)
 	if err != nil || count < 0 || count > populateMax {
 		return resp.Error("ERR value is out of range, must be positive")
@@ -140,14 +142,14 @@ func debugPopulate(s *session, args [][]byte) resp.Value {
 		prefix = string(args[3])
 	}
 	if len(args) > 4 {
-		if size, err = strconv.ParseInt(string(args[4]), 10, 64); err != nil || size < 0 || size > s.srv.limits.Load().MaxBulk {
+		if size, err = strconv.ParseInt(string(args[4]), 10, 64); err != nil || size < 0 || size > srv.conf.Bytes("proto-max-bulk-len") {
 			return resp.Error("ERR value is out of range, must be positive")
 		}
 	}
-	srv, client, db := s.srv, s.clientName(), s.db
-	return s.later(func() resp.Value {
-		if err := srv.populate(client, db, int(count), prefix, int(size)); err != nil {
-			return outcomeUnknown
+	peer := s.Peer()
+	return s.Later(func() resp.Value {
+		if err := srv.populate(peer.Name, peer.DB, int(count), prefix, int(size)); err != nil {
+			return commit.OutcomeUnknown
 		}
 		return resp.OK()
 	})
@@ -165,7 +167,7 @@ func (srv *Server) populate(client string, db uint32, count int, prefix string, 
 		}
 		slots <- struct{}{}
 		under.Add(1)
-		srv.submitFor(client, db, [][]byte{[]byte("SETNX"), []byte(prefix + ":" + strconv.Itoa(i)), value}, func(_ []byte, lost bool) {
+		srv.writer.SubmitFor(client, db, [][]byte{[]byte("SETNX"), []byte(prefix + ":" + strconv.Itoa(i)), value}, func(_ []byte, lost bool) {
 			if lost {
 				failed.Do(func() { err = errNotPopulated })
 			}

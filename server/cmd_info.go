@@ -5,14 +5,16 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-func infoCommands() []sessionCommand {
-	info := node("INFO", "[section [section ...]]", "Returns information and statistics about the server.", "1.0.0", command.AtLeast(1), anytimeFlags, acl.Dangerous, info)
-	info.Tips = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
-	return []sessionCommand{info}
+func (srv *Server) infoCommands() []sessionCommand {
+	c := declare.Node("INFO", "[section [section ...]]", "Returns information and statistics about the server.", "1.0.0", command.AtLeast(1), declare.Anytime, acl.Dangerous, srv.info)
+	c.Tips = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
+	return []sessionCommand{c}
 }
 
 // infoSection is one section of INFO. Names and fields are those of Redis where Redis has them. Fields about features
@@ -49,7 +51,7 @@ func infoSections() []infoSection {
 // infoWriter collects the lines of the reply.
 type infoWriter struct {
 	strings.Builder
-	client transport // of the client that has sent INFO; nil for CLUSTER INFO
+	secure bool // the client that has sent INFO uses TLS
 }
 
 func (w *infoWriter) field(name string, value any) {
@@ -62,9 +64,9 @@ func (w *infoWriter) size(name string, n int64) {
 	w.field(name+"_human", humanBytes(n))
 }
 
-func info(s *session, args [][]byte) resp.Value {
+func (srv *Server) info(s *clients.Session, args [][]byte) resp.Value {
 	wanted := wantedSections(args[1:])
-	w := infoWriter{client: s.conn}
+	w := infoWriter{secure: s.Peer().TLS}
 	for _, section := range infoSections() {
 		if !wanted[section.name] {
 			continue
@@ -73,7 +75,7 @@ func info(s *session, args [][]byte) resp.Value {
 			w.WriteString("\r\n")
 		}
 		w.WriteString("# " + section.title + "\r\n")
-		section.write(s.srv, &w)
+		section.write(srv, &w)
 	}
 	return resp.Verbatim(w.String())
 }

@@ -118,7 +118,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rss, r.used)))
 	w.field("mem_fragmentation_bytes", r.rss-r.used)
 	w.field("mem_clients_slaves", 0)
-	w.field("mem_clients_normal", srv.clientMemory.bytes())
+	w.field("mem_clients_normal", srv.clients.Count().Bytes)
 	w.field("mem_cluster_links", 0)
 	w.field("mem_aof_buffer", 0)
 	w.field("mem_allocator", "go")

@@ -7,10 +7,13 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/clients/declare"
 )
 
 func infoServer(srv *Server, w *infoWriter) {
@@ -23,7 +26,7 @@ func infoServer(srv *Server, w *infoWriter) {
 	var uts unix.Utsname
 	// If Uname fails, the fields stay empty.
 	_ = unix.Uname(&uts)
-	w.field("redis_version", redisVersion)
+	w.field("redis_version", declare.RedisVersion)
 	w.field("redoubt_version", srv.version)
 	w.field("redis_git_sha1", buildRevision())
 	w.field("redis_git_dirty", 0)
@@ -76,17 +79,15 @@ func boolNumber(b bool) int {
 }
 
 func infoClients(srv *Server, w *infoWriter) {
-	var input, output int64
-	for _, s := range srv.clients.all() {
-		input, output = max(input, s.info.query.Load()), max(output, s.info.output.Load())
-	}
-	w.field("connected_clients", srv.clients.len())
+	n := srv.clients.Count()
+	input, output := n.Buffers()
+	w.field("connected_clients", n.Connected)
 	w.field("cluster_connections", 0)
 	w.field("maxclients", srv.conf.Int("maxclients"))
 	w.field("client_recent_max_input_buffer", input)
 	w.field("client_recent_max_output_buffer", output)
-	w.field("blocked_clients", int64(srv.pause.waiting())+srv.waiters.blocked.Load())
-	w.field("tracking_clients", srv.hub.caches.Len())
+	w.field("blocked_clients", n.Paused+n.Blocked)
+	w.field("tracking_clients", n.Tracking)
 	w.field("clients_in_timeout_table", 0)
 }
 
@@ -128,42 +129,42 @@ func seconds(d time.Duration) int64 {
 
 func infoStats(srv *Server, w *infoWriter) {
 	st := &srv.stats
-	rates := srv.rates.Now()
-	w.field("total_connections_received", st.connections.Load())
-	w.field("total_commands_processed", st.commands.Load())
+	rates, n := srv.rates.Now(), srv.clients.Count()
+	w.field("total_connections_received", st.Connections.Load())
+	w.field("total_commands_processed", st.Commands.Load())
 	w.field("instantaneous_ops_per_sec", int64(rates.Commands))
-	w.field("total_net_input_bytes", st.inputBytes.Load())
-	w.field("total_net_output_bytes", st.outputBytes.Load())
+	w.field("total_net_input_bytes", st.InputBytes.Load())
+	w.field("total_net_output_bytes", st.OutputBytes.Load())
 	w.field("instantaneous_input_kbps", fmt.Sprintf("%.2f", rates.Input/1024))
 	w.field("instantaneous_output_kbps", fmt.Sprintf("%.2f", rates.Output/1024))
-	w.field("rejected_connections", st.rejectedConnections.Load())
-	w.field("sync_full", st.copies.Load())
+	w.field("rejected_connections", st.RejectedConnections.Load())
+	w.field("sync_full", st.Copies.Load())
 	w.field("sync_partial_ok", 0)
 	w.field("sync_partial_err", 0)
-	w.field("expired_keys", srv.expiredKeys()-st.expiredBefore.Load())
-	w.field("evicted_keys", srv.evictedKeys()-st.evictedBefore.Load())
-	w.field("evicted_clients", st.evictedClients.Load())
+	w.field("expired_keys", srv.expiredKeys()-st.ExpiredBefore.Load())
+	w.field("evicted_keys", srv.evictedKeys()-st.EvictedBefore.Load())
+	w.field("evicted_clients", st.EvictedClients.Load())
 	hits, misses := srv.machine.Lookups.Load()
 	w.field("keyspace_hits", hits)
 	w.field("keyspace_misses", misses)
-	w.field("pubsub_channels", srv.hub.len(byChannel))
-	w.field("pubsub_patterns", srv.hub.len(byPattern))
-	w.field("pubsubshard_channels", srv.hub.len(byShard))
+	w.field("pubsub_channels", n.Channels)
+	w.field("pubsub_patterns", n.Patterns)
+	w.field("pubsubshard_channels", n.ShardChannels)
 	w.field("latest_fork_usec", 0)
 	w.field("total_forks", 0)
-	keys, items, prefixes := srv.hub.caches.Count()
+	keys, items, prefixes := n.Tracked()
 	w.field("migrate_cached_sockets", 0)
 	w.field("tracking_total_keys", keys)
 	w.field("tracking_total_items", items)
 	w.field("tracking_total_prefixes", prefixes)
 	w.field("unexpected_error_replies", 0)
-	w.field("total_error_replies", st.errorReplies.Load())
+	w.field("total_error_replies", st.ErrorReplies.Load())
 	m := srv.machine.Stats()
 	w.field("entries_applied", m.Entries)
 	w.field("batches_applied", m.Batches)
 	w.field("requests_applied", m.Requests)
 	w.field("handler_panics", m.Panics)
-	w.field("protocol_errors", st.protocolErrors.Load())
+	w.field("protocol_errors", st.ProtocolErrors.Load())
 }
 
 func infoCPU(_ *Server, w *infoWriter) {
@@ -178,17 +179,10 @@ func infoCPU(_ *Server, w *infoWriter) {
 	show("used_cpu_user_children", children.Utime)
 }
 
-// sortedEntries returns all commands and subcommands, sorted by name.
-func (srv *Server) sortedEntries() []*entry {
-	list := slices.Collect(maps.Values(srv.bySpec))
-	slices.SortFunc(list, func(a, b *entry) int { return strings.Compare(a.name, b.name) })
-	return slices.Compact(list) // bySpec has two keys for a command that can run as a write or as a read
-}
-
 func infoCommandStats(srv *Server, w *infoWriter) {
-	for _, e := range srv.sortedEntries() {
-		calls, nanos := e.stats.calls.Load(), e.stats.nanos.Load()
-		rejected, failed := e.stats.rejected.Load(), e.stats.failed.Load()
+	for _, e := range srv.stats.ByCommand {
+		calls, nanos := e.Calls.Load(), e.Nanos.Load()
+		rejected, failed := e.Rejected.Load(), e.Failed.Load()
 		if calls+rejected+failed == 0 {
 			continue
 		}
@@ -197,16 +191,14 @@ func infoCommandStats(srv *Server, w *infoWriter) {
 			each = float64(nanos) / 1000 / float64(calls)
 		}
 		fmt.Fprintf(w, "cmdstat_%s:calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d\r\n",
-			safeInfo(e.name), calls, nanos/1000, each, rejected, failed)
+			safeInfo(e.Name), calls, nanos/1000, each, rejected, failed)
 	}
 }
 
 func infoErrorStats(srv *Server, w *infoWriter) {
-	st := &srv.stats
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	for _, code := range slices.Sorted(maps.Keys(st.errors)) {
-		fmt.Fprintf(w, "errorstat_%s:count=%d\r\n", safeInfo(code), st.errors[code])
+	counts := srv.stats.Errors()
+	for _, code := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(w, "errorstat_%s:count=%d\r\n", safeInfo(code), counts[code])
 	}
 }
 
@@ -229,8 +221,8 @@ func infoRaft(srv *Server, w *infoWriter) {
 	w.field("log_first", r.LogFirst)
 	w.field("log_last", r.LogLast)
 	w.field("members", len(r.Members))
-	requests, bytes := srv.batcher.Backlog()
-	counts := srv.batcher.Counts()
+	requests, bytes := srv.writer.Batcher.Backlog()
+	counts := srv.writer.Batcher.Counts()
 	w.field("incarnation", counts.Incarnation)
 	w.field("batches_committed", counts.Batches)
 	w.field("requests_committed", counts.Requests)
@@ -272,5 +264,28 @@ func infoKeyspace(srv *Server, w *infoWriter) {
 		if keys := view.Len(); keys > 0 {
 			fmt.Fprintf(w, "db%d:keys=%d,expires=%d,avg_ttl=0\r\n", db.Database, keys, view.Volatile())
 		}
+	}
+}
+
+// infoLatencyStats shows the latency percentiles of each command, in microseconds.
+func infoLatencyStats(srv *Server, w *infoWriter) {
+	if !srv.conf.Bool("latency-tracking") {
+		return
+	}
+	wanted := srv.conf.View().List("latency-tracking-info-percentiles")
+	for _, e := range srv.stats.ByCommand {
+		d, ok := e.Latency.Read()
+		if !ok {
+			continue
+		}
+		parts := make([]string, 0, len(wanted))
+		for _, word := range wanted {
+			p, err := strconv.ParseFloat(word, 64)
+			if err != nil {
+				continue
+			}
+			parts = append(parts, fmt.Sprintf("p%s=%.3f", word, float64(d.Percentile(p))/1000))
+		}
+		fmt.Fprintf(w, "latency_percentiles_usec_%s:%s\r\n", safeInfo(e.Name), strings.Join(parts, ","))
 	}
 }

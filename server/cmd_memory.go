@@ -4,29 +4,32 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 // memoryCommands declares MEMORY and its subcommands.
-func memoryCommands() []sessionCommand {
+func (srv *Server) memoryCommands() []sessionCommand {
 	special := func(c sessionCommand) sessionCommand {
 		c.Tips = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
 		return c
 	}
 	slow := func(c sessionCommand) sessionCommand {
-		return costing("Depends on how much memory is allocated, could be slow", c)
+		return declare.Costing("Depends on how much memory is allocated, could be slow", c)
 	}
-	usage := costing("O(1)", node("USAGE", "key [SAMPLES count]", "Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
+	usage := declare.Costing("O(1)", declare.Node[*clients.Session]("USAGE", "key [SAMPLES count]", "Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
 	usage.Keys = command.KeyAt(2)
 	usage.Keys.Access = "RO"
 	usage.Read = memoryUsage
-	purge := slow(node("PURGE", "", "Asks the allocator to release memory.", "4.0.0", command.Exactly(2), 0, 0, memoryPurge))
+	purge := slow(declare.Node("PURGE", "", "Asks the allocator to release memory.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryPurge))
 	purge.Tips = []string{"request_policy:all_shards", "response_policy:all_succeeded"}
-	return []sessionCommand{node("MEMORY", "", "A container for memory diagnostics commands.", "4.0.0", command.AtLeast(2), 0, 0, nil,
-		special(node("DOCTOR", "", "Outputs a memory problems report.", "4.0.0", command.Exactly(2), 0, 0, memoryDoctor)),
-		helpOf("4.0.0", "MEMORY", 0,
+	return []sessionCommand{declare.Node("MEMORY", "", "A container for memory diagnostics commands.", "4.0.0", command.AtLeast(2), 0, 0, nil,
+		special(declare.Node("DOCTOR", "", "Outputs a memory problems report.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryDoctor)),
+		declare.Help[*clients.Session]("4.0.0", "MEMORY", 0,
 			"DOCTOR",
 			"    Return memory problems reports.",
 			"MALLOC-STATS",
@@ -38,9 +41,9 @@ func memoryCommands() []sessionCommand {
 			"USAGE <key> [SAMPLES <count>]",
 			"    Return memory in bytes used by <key> and its value. Nested values are",
 			"    sampled up to <count> times (default: 5, 0 means sample all)."),
-		special(slow(node("MALLOC-STATS", "", "Returns the allocator statistics.", "4.0.0", command.Exactly(2), 0, 0, memoryMallocStats))),
+		special(slow(declare.Node("MALLOC-STATS", "", "Returns the allocator statistics.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryMallocStats))),
 		purge,
-		special(node("STATS", "", "Returns details about memory usage.", "4.0.0", command.Exactly(2), 0, 0, memoryStats)),
+		special(declare.Node("STATS", "", "Returns details about memory usage.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryStats)),
 		usage,
 	)}
 }
@@ -49,14 +52,14 @@ func memoryCommands() []sessionCommand {
 func memoryUsage(c *command.ReadCall) (resp.Value, error) {
 	for i := 3; i < c.Len(); i += 2 {
 		if !c.Is(i, "SAMPLES") || i+1 >= c.Len() {
-			return errSyntax, nil
+			return argv.ErrSyntax, nil
 		}
 		n, err := c.Int(i + 1)
 		if err != nil {
 			return resp.None, err
 		}
 		if n < 0 {
-			return errSyntax, nil
+			return argv.ErrSyntax, nil
 		}
 	}
 	it, ok := c.View.Glance(c.At(2))
@@ -66,16 +69,16 @@ func memoryUsage(c *command.ReadCall) (resp.Value, error) {
 	return resp.Int(c.View.MemoryUsage(it)), nil
 }
 
-func memoryPurge(s *session, _ [][]byte) resp.Value {
-	return s.later(func() resp.Value {
-		s.srv.giveBack(memory.All(s.srv.machine.Touched()), s.srv.chores.ended)
+func (srv *Server) memoryPurge(s *clients.Session, _ [][]byte) resp.Value {
+	return s.Later(func() resp.Value {
+		srv.giveBack(memory.All(srv.machine.Touched()), srv.chores.ended)
 		return resp.OK()
 	})
 }
 
 // memoryStats implements MEMORY STATS. It uses the names of Redis where Redis has the same figure.
-func memoryStats(s *session, _ [][]byte) resp.Value {
-	r := s.srv.memoryReport()
+func (srv *Server) memoryStats(_ *clients.Session, _ [][]byte) resp.Value {
+	r := srv.memoryReport()
 	var pairs []resp.Value
 	add := func(name string, v resp.Value) { pairs = append(pairs, resp.BulkString(name), v) }
 	number := func(name string, n int64) { add(name, resp.Int(n)) }
@@ -84,7 +87,7 @@ func memoryStats(s *session, _ [][]byte) resp.Value {
 	number("startup.allocated", 0)
 	number("replication.backlog", 0)
 	number("clients.slaves", 0)
-	number("clients.normal", s.srv.clientMemory.bytes())
+	number("clients.normal", srv.clients.Count().Bytes)
 	number("cluster.links", 0)
 	number("aof.buffer", 0)
 	number("lua.caches", 0)
@@ -118,8 +121,8 @@ func memoryStats(s *session, _ [][]byte) resp.Value {
 // doctorMin is the memory use below which MEMORY DOCTOR examines nothing, as in Redis.
 const doctorMin = 5 << 20
 
-func memoryDoctor(s *session, _ [][]byte) resp.Value {
-	r := s.srv.memoryReport()
+func (srv *Server) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
+	r := srv.memoryReport()
 	if r.used < doctorMin {
 		return resp.Verbatim("Hi Sam, this instance is empty or is using very little memory, my issue detector can't be used in these conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our programming as soon as I finished rebooting.\n")
 	}
@@ -140,8 +143,8 @@ func memoryDoctor(s *session, _ [][]byte) resp.Value {
 }
 
 // memoryMallocStats implements MEMORY MALLOC-STATS. It lists all memory whose use is known, next to the resident memory.
-func memoryMallocStats(s *session, _ [][]byte) resp.Value {
-	r := s.srv.memoryReport()
+func (srv *Server) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value {
+	r := srv.memoryReport()
 	m := r.store
 	return resp.Verbatim(fmt.Sprintf("store: records %d, values %d, elements %d, history %d, tree %d, table %d, chunks %d, slack %d, engine %d, total %d (%d on Go's heap)\n"+
 		"raft log: %d\ngo: objects %d, total %d\nc: free %d\nprogram: %d\nnamed: %d\nresident: %d\n",

@@ -12,31 +12,31 @@ import (
 // TestMigrateToRedis moves keys of every type to a redis-server.
 func TestMigrateToRedis(t *testing.T) {
 	redis, c := startRedis(t), startNode(t).dial(t)
-	port := strings.TrimPrefix(strings.Split(redis.do("CONFIG GET port"), "\n")[1], "2) ")
+	port := strings.TrimPrefix(strings.Split(redis.Say("CONFIG GET port"), "\n")[1], "2) ")
 	to := "MIGRATE 127.0.0.1 " + port + " "
-	c.want("SET s v PX 100000", "OK")
-	c.want("RPUSH l 1 2 3", "(integer) 3")
-	c.want("SADD set a 1", "(integer) 2")
-	c.want("ZADD z 1.5 a", "(integer) 1")
-	c.want("HSET h f v", "(integer) 1")
-	c.want("XADD x 1-1 f v", `"1-1"`)
-	c.want(to+"nope 0 1000", "NOKEY")
-	c.want(to+`"" 0 1000 COPY KEYS s nope l`, "OK")
-	c.want("EXISTS s l", "(integer) 2")
-	c.want(to+"s 0 1000", "(error) ERR Target instance replied with error: BUSYKEY Target key name already exists.")
-	c.want(to+`"" 0 1000 KEYS s set l z h x`, "(error) ERR Target instance replied with error: BUSYKEY Target key name already exists.")
-	c.want("DBSIZE", "(integer) 2") // what has arrived is gone here
-	c.want(to+`"" 0 1000 REPLACE KEYS s l`, "OK")
-	c.want("DBSIZE", "(integer) 0")
-	redis.want("DBSIZE", "(integer) 6")
-	redis.want("GET s", `"v"`)
-	redis.want("LRANGE l 0 -1", "1) \"1\"\n2) \"2\"\n3) \"3\"")
-	redis.want("XRANGE x - +", "1) 1) \"1-1\"\n   2) 1) \"f\"\n      2) \"v\"")
-	redis.want("CONFIG SET requirepass secret", "OK")
-	c.want("SET s w", "OK")
-	c.want(to+"s 0 1000 REPLACE AUTH wrong", "(error) ERR Target instance replied with error: WRONGPASS invalid username-password pair or user is disabled.")
-	c.want(to+"s 0 1000 REPLACE AUTH2 default secret", "OK")
-	redis.want("GET s", `"w"`)
+	c.Want("SET s v PX 100000", "OK")
+	c.Want("RPUSH l 1 2 3", "(integer) 3")
+	c.Want("SADD set a 1", "(integer) 2")
+	c.Want("ZADD z 1.5 a", "(integer) 1")
+	c.Want("HSET h f v", "(integer) 1")
+	c.Want("XADD x 1-1 f v", `"1-1"`)
+	c.Want(to+"nope 0 1000", "NOKEY")
+	c.Want(to+`"" 0 1000 COPY KEYS s nope l`, "OK")
+	c.Want("EXISTS s l", "(integer) 2")
+	c.Want(to+"s 0 1000", "(error) ERR Target instance replied with error: BUSYKEY Target key name already exists.")
+	c.Want(to+`"" 0 1000 KEYS s set l z h x`, "(error) ERR Target instance replied with error: BUSYKEY Target key name already exists.")
+	c.Want("DBSIZE", "(integer) 2") // what has arrived is gone here
+	c.Want(to+`"" 0 1000 REPLACE KEYS s l`, "OK")
+	c.Want("DBSIZE", "(integer) 0")
+	redis.Want("DBSIZE", "(integer) 6")
+	redis.Want("GET s", `"v"`)
+	redis.Want("LRANGE l 0 -1", "1) \"1\"\n2) \"2\"\n3) \"3\"")
+	redis.Want("XRANGE x - +", "1) 1) \"1-1\"\n   2) 1) \"f\"\n      2) \"v\"")
+	redis.Want("CONFIG SET requirepass secret", "OK")
+	c.Want("SET s w", "OK")
+	c.Want(to+"s 0 1000 REPLACE AUTH wrong", "(error) ERR Target instance replied with error: WRONGPASS invalid username-password pair or user is disabled.")
+	c.Want(to+"s 0 1000 REPLACE AUTH2 default secret", "OK")
+	redis.Want("GET s", `"w"`)
 }
 
 // TestMigrateKeepsWhatChanges: a key that is written while it is sent stays as it is.
@@ -70,27 +70,27 @@ func TestMigrateKeepsWhatChanges(t *testing.T) {
 	}()
 	n := startNode(t)
 	c, mover := n.dial(t), n.wire(t)
-	c.want("SET k before", "OK")
+	c.Want("SET k before", "OK")
 	_, port, _ := net.SplitHostPort(target.Addr().String())
-	mover.send("MIGRATE", "127.0.0.1", port, "k", "0", "10000")
+	mover.Send("MIGRATE", "127.0.0.1", port, "k", "0", "10000")
 	<-arrived
-	c.want("SET k after", "OK")
+	c.Want("SET k after", "OK")
 	answer <- true
 	var r wire.Reply
 	if r, err = mover.Read(); err != nil || !strings.Contains(r.Text, "written here while they were sent") {
 		t.Errorf("MIGRATE = %s, %v, want an error that tells of the write", r, err)
 	}
-	c.want("GET k", `"after"`)
+	c.Want("GET k", `"after"`)
 }
 
 // TestAbsentOfRedis: what Redis has and a group of equal nodes has not is refused with what to do.
 func TestAbsentOfRedis(t *testing.T) {
 	c := startNode(t, "--enable-module-command", "yes").dial(t)
-	c.want("MODULE LIST", "(empty array)")
-	c.contains("MODULE LOAD x.so", "(error) ERR there are no modules", "FUNCTION LOAD")
-	c.want("FAILOVER", "(error) ERR FAILOVER requires connected replicas.")
-	c.want("FAILOVER ABORT", "(error) ERR No failover in progress.")
-	c.want(`RESTORE-ASKING a 0 "\x00\xc0\x05\x0a\x00\x63\x2f\x5f\x66\x83\x2f\xb3\x51"`, "OK")
-	c.want("GET a", `"5"`)
-	c.want(`RESTORE-ASKING a 0 x`, "(error) BUSYKEY Target key name already exists.")
+	c.Want("MODULE LIST", "(empty array)")
+	c.Contains("MODULE LOAD x.so", "(error) ERR there are no modules", "FUNCTION LOAD")
+	c.Want("FAILOVER", "(error) ERR FAILOVER requires connected replicas.")
+	c.Want("FAILOVER ABORT", "(error) ERR No failover in progress.")
+	c.Want(`RESTORE-ASKING a 0 "\x00\xc0\x05\x0a\x00\x63\x2f\x5f\x66\x83\x2f\xb3\x51"`, "OK")
+	c.Want("GET a", `"5"`)
+	c.Want(`RESTORE-ASKING a 0 x`, "(error) BUSYKEY Target key name already exists.")
 }

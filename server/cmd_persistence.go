@@ -6,25 +6,29 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 // persistenceCommands are Redis' commands for saving. Every write is durable before its reply, so no save is needed for safety. SAVE and BGSAVE still
 // write dbfilename, because backup jobs call them and then copy that file. They also flush the store to its files, so that the log can be shortened
 // and the next start is quick.
-func persistenceCommands() []sessionCommand {
-	save := costing("O(N) where N is the total number of keys in all databases",
-		node("SAVE", "", "Synchronously saves the database(s) to disk.", "1.0.0", command.Exactly(1), operatorFlags|command.NoMulti, 0, save))
-	lastSave := hinted("nondeterministic_output",
-		node("LASTSAVE", "", "Returns the Unix timestamp of the last successful save to disk.", "1.0.0", command.Exactly(1), anytimeFlags|command.Fast, acl.Admin|acl.Dangerous, lastSave))
-	shutdown := costing("O(N) when saving, where N is the total number of keys in all databases when saving data, otherwise O(1)",
-		node("SHUTDOWN", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "Synchronously saves the database(s) to disk and shuts down the server.", "1.0.0", command.AtLeast(1),
-			operatorFlags|anytimeFlags|command.NoMulti|command.AllowBusy, 0, shutdown))
+func (srv *Server) persistenceCommands() []sessionCommand {
+	save := declare.Costing("O(N) where N is the total number of keys in all databases",
+		declare.Node("SAVE", "", "Synchronously saves the database(s) to disk.", "1.0.0", command.Exactly(1), declare.Operator|command.NoMulti, 0, srv.save))
+	lastSave := declare.Hinted("nondeterministic_output",
+		declare.Node("LASTSAVE", "", "Returns the Unix timestamp of the last successful save to disk.", "1.0.0", command.Exactly(1), declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.lastSave))
+	shutdown := declare.Costing("O(N) when saving, where N is the total number of keys in all databases when saving data, otherwise O(1)",
+		declare.Node("SHUTDOWN", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "Synchronously saves the database(s) to disk and shuts down the server.", "1.0.0", command.AtLeast(1),
+			declare.Operator|declare.Anytime|command.NoMulti|command.AllowBusy, 0, srv.shutDown))
 	return []sessionCommand{
 		save,
-		node("BGSAVE", "[SCHEDULE]", "Asynchronously saves the database(s) to disk.", "1.0.0", command.AtLeast(1), operatorFlags, 0, bgSave),
-		node("BGREWRITEAOF", "", "Asynchronously shortens the log.", "1.0.0", command.Exactly(1), operatorFlags, 0, bgRewrite),
+		declare.Node("BGSAVE", "[SCHEDULE]", "Asynchronously saves the database(s) to disk.", "1.0.0", command.AtLeast(1), declare.Operator, 0, srv.bgSave),
+		declare.Node("BGREWRITEAOF", "", "Asynchronously shortens the log.", "1.0.0", command.Exactly(1), declare.Operator, 0, srv.bgRewrite),
 		lastSave,
 		shutdown,
 	}
@@ -132,67 +136,69 @@ func (srv *Server) saved(save func() error) error {
 
 var errSaving = resp.Error("ERR Background save already in progress")
 
-func save(s *session, _ [][]byte) resp.Value {
-	return s.later(func() resp.Value {
-		if !s.srv.saves.start(false) {
+func (srv *Server) save(s *clients.Session, _ [][]byte) resp.Value {
+	return s.Later(func() resp.Value {
+		if !srv.saves.start(false) {
 			return errSaving
 		}
-		if err := s.srv.saveDump(); err != nil {
-			return resp.Error("ERR " + oneLine(err.Error()))
+		if err := srv.saveDump(); err != nil {
+			return resp.Error("ERR " + words.OneLine(err.Error()))
 		}
 		return resp.OK()
 	})
 }
 
-func bgSave(s *session, args [][]byte) resp.Value {
-	if len(args) > 2 || len(args) == 2 && !is(args[1], "SCHEDULE") {
-		return errSyntax
+func (srv *Server) bgSave(_ *clients.Session, args [][]byte) resp.Value {
+	if len(args) > 2 || len(args) == 2 && !argv.Is(args[1], "SCHEDULE") {
+		return argv.ErrSyntax
 	}
-	if !s.srv.saves.start(false) {
+	if !srv.saves.start(false) {
 		return errSaving
 	}
-	s.srv.pool.run(func() { s.srv.saveDump() })
+	srv.pool.Run(func() { srv.saveDump() })
 	return resp.Simple("Background saving started")
 }
 
-func bgRewrite(s *session, _ [][]byte) resp.Value {
-	if !s.srv.saves.start(true) {
+func (srv *Server) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
+	if !srv.saves.start(true) {
 		return resp.Error("ERR Background append only file rewriting already in progress")
 	}
-	s.srv.pool.run(func() { s.srv.flush() })
+	srv.pool.Run(func() { srv.flush() })
 	return resp.Simple("Background append only file rewriting started")
 }
 
-func lastSave(s *session, _ [][]byte) resp.Value { return resp.Int(s.srv.saves.report().last.Unix()) }
+func (srv *Server) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
+	return resp.Int(srv.saves.report().last.Unix())
+}
 
-// shutdown asks the process to end. The connection then closes without a reply. NOSAVE loses no data, since the
+// shutDown asks the process to end. The connection then closes without a reply. NOSAVE loses no data, since the
 // log has every write. NOW and FORCE have no effect: the server waits for no replicas, and ends even if a save fails.
-func shutdown(s *session, args [][]byte) resp.Value {
+func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	var save, noSave, abort, other bool
 	for _, arg := range args[1:] {
 		switch {
-		case is(arg, "NOSAVE"):
+		case argv.Is(arg, "NOSAVE"):
 			noSave = true
-		case is(arg, "SAVE"):
+		case argv.Is(arg, "SAVE"):
 			save = true
-		case is(arg, "NOW"), is(arg, "FORCE"):
+		case argv.Is(arg, "NOW"), argv.Is(arg, "FORCE"):
 			other = true
-		case is(arg, "ABORT"):
+		case argv.Is(arg, "ABORT"):
 			abort = true
 		default:
-			return errSyntax
+			return argv.ErrSyntax
 		}
 	}
 	if save && noSave || abort && (save || noSave || other) {
-		return errSyntax
+		return argv.ErrSyntax
 	}
 	if abort {
 		return resp.Error("ERR No shutdown in progress.")
 	}
-	s.srv.log.Warn("User requested shutdown...")
-	if s.srv.shutdown != nil {
-		s.srv.shutdown("SHUTDOWN")
+	srv.log.Warn("User requested shutdown...")
+	if srv.shutdown != nil {
+		srv.shutdown("SHUTDOWN")
 	}
-	s.waiting = true
+	s.Wait() // for ever
 	return resp.None
 }

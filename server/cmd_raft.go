@@ -7,32 +7,37 @@ import (
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
 // raftCommands show and change the group of nodes. Operators use them, and so do the nodes among themselves.
-func raftCommands() []sessionCommand {
+func (srv *Server) raftCommands() []sessionCommand {
 	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f run) sessionCommand {
-		return grouped("redoubt", node(name, syntax, summary, "redoubt", arity, operatorFlags|flags, acl.Dangerous, f))
+		return declare.Grouped("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
 	}
-	return []sessionCommand{grouped("redoubt", node("RAFT", "", "A container for commands about the group of nodes.", "redoubt", command.AtLeast(2), 0, 0, nil,
-		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), anytimeFlags, raftInfo),
-		one("MEMBERS", "", "Returns the members, and what this node last heard of each.", command.Exactly(2), anytimeFlags, raftMembers),
-		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3), anytimeFlags, raftFigures),
-		one("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.", command.Between(5, 6), 0, raftAdd),
-		one("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, raftPromote),
-		one("REMOVE", "node [FORCE]", "Removes a member for ever.", command.Between(3, 4), 0, raftRemove),
-		one("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0, raftTransfer),
-		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, raftSnapshot),
-		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2), anytimeFlags|command.Fast, raftHello),
-		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.", command.Exactly(5), 0, raftHash),
-		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5), 0, raftAlarm),
-		helpOf("redoubt", "RAFT", acl.Slow,
+	return []sessionCommand{declare.Grouped("redoubt", declare.Node("RAFT", "", "A container for commands about the group of nodes.", "redoubt", command.AtLeast(2), 0, 0, nil,
+		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, srv.raftInfo),
+		one("MEMBERS", "", "Returns the members, and what this node last heard of each.", command.Exactly(2), declare.Anytime, srv.raftMembers),
+		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3), declare.Anytime, srv.raftFigures),
+		one("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.", command.Between(5, 6), 0, srv.raftAdd),
+		one("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, srv.raftPromote),
+		one("REMOVE", "node [FORCE]", "Removes a member for ever.", command.Between(3, 4), 0, srv.raftRemove),
+		one("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0, srv.raftTransfer),
+		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
+		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2), declare.Anytime|command.Fast, srv.raftHello),
+		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.", command.Exactly(5), 0, srv.raftHash),
+		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5), 0, srv.raftAlarm),
+		declare.Help[*clients.Session]("redoubt", "RAFT", acl.Slow,
 			"INFO", "    Return what this node knows of itself and of the leader.",
 			"MEMBERS", "    Return the members. Others name them by id, client address or name.",
 			"FIGURES <seconds>", "    Return commands per second, what a write took, memory and disk over that time, up to 6 hours.",
@@ -46,8 +51,7 @@ func raftCommands() []sessionCommand {
 	))}
 }
 
-func raftInfo(s *session, _ [][]byte) resp.Value {
-	srv := s.srv
+func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	info := srv.replica.Info()
 	leader := ""
 	if info.Leader.Known {
@@ -75,8 +79,7 @@ func raftInfo(s *session, _ [][]byte) resp.Value {
 //	disk-us      how long the node recently took to save a batch of entries; 0 if it has saved few
 //
 // silent-ms is for how long the node has not answered.
-func raftMembers(s *session, _ [][]byte) resp.Value {
-	srv := s.srv
+func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 	leader := srv.replica.Leader()
 	text := resp.BulkString
 	var list []resp.Value
@@ -100,7 +103,9 @@ func raftMembers(s *session, _ [][]byte) resp.Value {
 }
 
 // raftHello runs RAFT HELLO. It returns the identity and state of this node, and notes those of the node that asks.
-func raftHello(s *session, args [][]byte) resp.Value { return s.srv.group.Answer(args[2:]) }
+func (srv *Server) raftHello(_ *clients.Session, args [][]byte) resp.Value {
+	return srv.group.Answer(args[2:])
+}
 
 var errNoMember = resp.Error("ERR no member has that id, client address or name")
 
@@ -118,25 +123,25 @@ func changed(err error) resp.Value {
 	case errors.Is(err, replica.ErrNotVoter):
 		return resp.Error("ERR that node is a learner and cannot lead: make it a voter with RAFT PROMOTE first")
 	case errors.Is(err, members.ErrNoQuorum):
-		return noQuorum
+		return commit.NoQuorum
 	case errors.Is(err, context.DeadlineExceeded):
 		return resp.Error("NOQUORUM no quorum of nodes agreed in time; look at RAFT MEMBERS before you ask again")
 	case errors.Is(err, replica.ErrNotMoved):
 		return resp.Error("ERR the leadership did not move in time; that node may lag or not be there")
 	}
-	return resp.Error("ERR " + oneLine(err.Error()))
+	return resp.Error("ERR " + words.OneLine(err.Error()))
 }
 
 // changing runs a change of the membership on the pool, and then replies.
-func (s *session) changing(change func(ctx context.Context) error) resp.Value {
-	return s.later(func() resp.Value {
+func (srv *Server) changing(s *clients.Session, change func(ctx context.Context) error) resp.Value {
+	return s.Later(func() resp.Value {
 		ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
 		defer cancel()
 		return changed(change(ctx))
 	})
 }
 
-func raftAdd(s *session, args [][]byte) resp.Value {
+func (srv *Server) raftAdd(s *clients.Session, args [][]byte) resp.Value {
 	node, err := strconv.ParseUint(string(args[2]), 16, 64)
 	if err != nil || node == 0 {
 		return resp.Error("ERR invalid node id")
@@ -145,22 +150,21 @@ func raftAdd(s *session, args [][]byte) resp.Value {
 	if len(args) > 5 {
 		m.Name = string(args[5])
 	}
-	return s.later(func() resp.Value { return changed(s.srv.group.Add(m)) })
+	return s.Later(func() resp.Value { return changed(srv.group.Add(m)) })
 }
 
-func raftPromote(s *session, args [][]byte) resp.Value {
-	node, ok := s.srv.group.Lookup(string(args[2]))
+func (srv *Server) raftPromote(s *clients.Session, args [][]byte) resp.Value {
+	node, ok := srv.group.Lookup(string(args[2]))
 	if !ok {
 		return errNoMember
 	}
-	return s.changing(func(ctx context.Context) error { return s.srv.group.Promote(ctx, node) })
+	return srv.changing(s, func(ctx context.Context) error { return srv.group.Promote(ctx, node) })
 }
 
 // raftRemove runs RAFT REMOVE. Without FORCE it refuses to remove a member if too few of the remaining voters answer to form a quorum.
-func raftRemove(s *session, args [][]byte) resp.Value {
-	srv := s.srv
+func (srv *Server) raftRemove(s *clients.Session, args [][]byte) resp.Value {
 	node, ok := srv.group.Lookup(string(args[2]))
-	force := len(args) == 4 && is(args[3], "FORCE")
+	force := len(args) == 4 && argv.Is(args[3], "FORCE")
 	switch {
 	case !ok:
 		return errNoMember
@@ -174,46 +178,45 @@ func raftRemove(s *session, args [][]byte) resp.Value {
 		return resp.Error("ERR of the " + strconv.Itoa(voters) + " voters that would be left only " + strconv.Itoa(there) +
 			" answer: they could not write any more. Add FORCE if that is what you want")
 	}
-	return s.changing(func(ctx context.Context) error { return srv.group.Remove(ctx, node) })
+	return srv.changing(s, func(ctx context.Context) error { return srv.group.Remove(ctx, node) })
 }
 
-func raftTransfer(s *session, args [][]byte) resp.Value {
-	srv := s.srv
+func (srv *Server) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) == 3 {
 		node, ok := srv.group.Lookup(string(args[2]))
 		if !ok {
 			return errNoMember
 		}
-		return s.changing(func(ctx context.Context) error { return srv.replica.Transfer(ctx, node) })
+		return srv.changing(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, node) })
 	}
 	leader := srv.replica.Leader()
 	for _, voter := range srv.replica.Membership().Voters {
 		if _, ok := srv.group.News(voter); voter != leader.ID && (ok || voter == srv.replica.ID()) {
-			return s.changing(func(ctx context.Context) error { return srv.replica.Transfer(ctx, voter) })
+			return srv.changing(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, voter) })
 		}
 	}
 	return resp.Error("ERR there is no other voter that answers")
 }
 
-func raftSnapshot(s *session, _ [][]byte) resp.Value {
-	return s.later(func() resp.Value { return changed(s.srv.replica.Snapshot()) })
+func (srv *Server) raftSnapshot(s *clients.Session, _ [][]byte) resp.Value {
+	return s.Later(func() resp.Value { return changed(srv.replica.Snapshot()) })
 }
 
 // raftHash runs RAFT HASH revision part bits.
-func raftHash(s *session, args [][]byte) resp.Value {
+func (srv *Server) raftHash(s *clients.Session, args [][]byte) resp.Value {
 	var numbers [3]uint64
 	for i := range numbers {
 		var ok bool
-		if numbers[i], ok = parseUint(args[2+i]); !ok {
-			return errNotInteger
+		if numbers[i], ok = argv.Uint(args[2+i]); !ok {
+			return argv.ErrNotInteger
 		}
 	}
 	part := mvcc.Part{Number: numbers[1], Bits: uint8(min(numbers[2], math.MaxUint8))}
 	if !part.Valid() {
 		return resp.Error("ERR there is no such part")
 	}
-	return s.later(func() resp.Value {
-		sum, err := s.srv.group.PartHash(numbers[0], part, nil)
+	return s.Later(func() resp.Value {
+		sum, err := srv.group.PartHash(numbers[0], part, nil)
 		if err != nil {
 			return command.ErrorReply(err)
 		}

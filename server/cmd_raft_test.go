@@ -18,7 +18,7 @@ func TestAddedAtAnothersAddress(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	add := func(m sm.Member) string {
-		return c.do("RAFT ADD " + members.FormatID(m.Node) + " " + m.Raft + " " + m.Client)
+		return c.Say("RAFT ADD " + members.FormatID(m.Node) + " " + m.Raft + " " + m.Client)
 	}
 	const reached = "is reached at that address"
 	for i, x := range []struct {
@@ -47,7 +47,7 @@ func TestAddedAtAnothersAddress(t *testing.T) {
 			t.Fatalf("%s: the old member is added with %q", x.what, got)
 		}
 		if x.heard {
-			c.do(fmt.Sprintf("RAFT HELLO %d %d %s %s", n.replica.Cluster(), old, m.Raft, m.Client))
+			c.Say(fmt.Sprintf("RAFT HELLO %d %d %s %s", n.replica.Cluster(), old, m.Raft, m.Client))
 		}
 		m.Node = young
 		got := add(m)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // sameAsRedis are commands about connection and node whose replies must be Redis' to the letter, run in order
@@ -50,7 +51,7 @@ func startRedis(t *testing.T) *testClient {
 	if err != nil {
 		t.Fatal(err)
 	}
-	redis, err := process.Start("redis-server --port {port} --dir {dir} --enable-debug-command yes --save ''", port, t.TempDir(), groupPatience)
+	redis, err := process.Start("redis-server --port {port} --dir {dir} --enable-debug-command yes --save ''", port, t.TempDir(), talk.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +61,7 @@ func startRedis(t *testing.T) *testClient {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { theirs.Close() })
-	return &testClient{t, theirs}
+	return &testClient{&talk.Client{T: t, Executor: theirs}}
 }
 
 func TestRepliesAreRedis(t *testing.T) {
@@ -73,7 +74,7 @@ func TestRepliesAreRedis(t *testing.T) {
 			}
 		}
 		for _, line := range sameAsRedis {
-			if want, got := real.do(line), ours.do(line); got != want {
+			if want, got := real.Say(line), ours.Say(line); got != want {
 				t.Errorf("RESP%d %s = %s, want %s", proto, line, got, want)
 			}
 		}
@@ -93,7 +94,7 @@ func TestDeclarationsAreRedis(t *testing.T) {
 	real, ours := startRedis(t), startNode(t).dial(t)
 	number := regexp.MustCompile(`(?m)^( *\d+[)#] ?)+`)
 	normal := func(c *testClient, name string) string {
-		lines := strings.Split(number.ReplaceAllString(c.do("COMMAND INFO "+name), ""), "\n")
+		lines := strings.Split(number.ReplaceAllString(c.Say("COMMAND INFO "+name), ""), "\n")
 		// Nothing is loaded while commands run, so nobody is told which command would mind.
 		lines = slices.DeleteFunc(lines, func(l string) bool { return l == "no_async_loading" })
 		slices.Sort(lines)

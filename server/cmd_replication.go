@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
@@ -18,40 +21,40 @@ import (
 
 // replicationCommands describe the group in the terms of Redis' replication. They do not set up replication among the nodes: REPLICAOF makes the whole
 // group follow a server of Redis.
-func replicationCommands() []sessionCommand {
-	replicaOf := node("REPLICAOF", "<host port | NO ONE>", "Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
-		operatorFlags|command.Stale, 0, replicaOf)
+func (srv *Server) replicationCommands() []sessionCommand {
+	replicaOf := declare.Node("REPLICAOF", "<host port | NO ONE>", "Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
+		declare.Operator|command.Stale, 0, srv.replicaOf)
 	slaveOf := replicaOf
 	slaveOf.Name, slaveOf.Since = "SLAVEOF", "1.0.0"
-	wait := grouped("generic", node("WAIT", "numreplicas timeout", "Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
-		command.NoScript, acl.Connection, waitReplicas))
-	waitAOF := grouped("generic", node("WAITAOF", "numlocal numreplicas timeout", "Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
-		command.Exactly(4), command.Blocking, acl.Connection, waitDisks))
+	wait := declare.Grouped("generic", declare.Node("WAIT", "numreplicas timeout", "Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
+		command.NoScript, acl.Connection, srv.waitReplicas))
+	waitAOF := declare.Grouped("generic", declare.Node("WAITAOF", "numlocal numreplicas timeout", "Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
+		command.Exactly(4), command.Blocking, acl.Connection, srv.waitDisks))
 	wait.Tips = []string{"request_policy:all_shards", "response_policy:agg_min"}
 	waitAOF.Tips = wait.Tips
 	return []sessionCommand{
 		replicaOf, slaveOf, wait, waitAOF,
-		node("ROLE", "", "Returns the replication role.", "2.8.12", command.Exactly(1), command.NoScript|anytimeFlags|command.Fast, acl.Admin|acl.Dangerous, role),
+		declare.Node("ROLE", "", "Returns the replication role.", "2.8.12", command.Exactly(1), command.NoScript|declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.role),
 	}
 }
 
 // waitReplicas runs WAIT. It replies at once: a write is replied to only when a quorum has it, so there is nothing to wait for.
-func waitReplicas(s *session, args [][]byte) resp.Value {
+func (srv *Server) waitReplicas(s *clients.Session, args [][]byte) resp.Value {
 	if _, ok := keyspace.ParseInt(args[1]); !ok {
-		return errNotInteger
+		return argv.ErrNotInteger
 	}
 	if wrong := wrongWait(args[2]); !wrong.IsNone() {
 		return wrong
 	}
-	return resp.Int(int64(s.srv.holders(s.lastRev)))
+	return resp.Int(int64(srv.holders(s.Peer().LastRev)))
 }
 
 // waitDisks runs WAITAOF, and replies at once as WAIT does. A node reports only writes that are on its disk, so it counts the same nodes as WAIT.
-func waitDisks(s *session, args [][]byte) resp.Value {
+func (srv *Server) waitDisks(s *clients.Session, args [][]byte) resp.Value {
 	local, ok := keyspace.ParseInt(args[1])
 	switch {
 	case !ok:
-		return errNotInteger
+		return argv.ErrNotInteger
 	case local != 0 && local != 1:
 		return resp.Error("ERR value is out of range, value must between 0 and 1")
 	}
@@ -61,7 +64,7 @@ func waitDisks(s *session, args [][]byte) resp.Value {
 	if wrong := wrongWait(args[3]); !wrong.IsNone() {
 		return wrong
 	}
-	return resp.Array(resp.Int(1), resp.Int(int64(s.srv.holders(s.lastRev))))
+	return resp.Array(resp.Int(1), resp.Int(int64(srv.holders(s.Peer().LastRev))))
 }
 
 // wrongWait returns the error for an invalid timeout in milliseconds, or None if the timeout is valid.
@@ -112,8 +115,8 @@ type replicaLink struct {
 	lag     time.Duration
 }
 
-// link returns the state of the group, with the ports that client can reach. If client is nil, the ports are those that members use among themselves.
-func (srv *Server) link(client transport) (l link) {
+// link returns the state of the group, with the ports that a client can reach. secure says that it uses TLS.
+func (srv *Server) link(secure bool) (l link) {
 	leader := srv.replica.Leader()
 	l.leads, l.up, l.silent = leader.Known && leader.Self, leader.Known, -1
 	for _, m := range srv.group.Members() {
@@ -121,9 +124,7 @@ func (srv *Server) link(client transport) (l link) {
 			continue
 		}
 		host, port := splitAddress(m.Client)
-		if client != nil {
-			port = srv.clientPort(m.Node, port, client)
-		}
+		port = srv.clientPort(m.Node, port, secure)
 		h, told := srv.group.Last(m.Node)
 		switch {
 		case l.leads:
@@ -147,12 +148,12 @@ func splitAddress(address string) (host string, port int) {
 	return host, port
 }
 
-func role(s *session, _ [][]byte) resp.Value {
-	if v := s.srv.followerRole(); !v.IsNone() {
+func (srv *Server) role(s *clients.Session, _ [][]byte) resp.Value {
+	if v := srv.followerRole(); !v.IsNone() {
 		return v
 	}
-	l := s.srv.link(s.conn)
-	applied := resp.Int(int64(s.srv.replica.Applied()))
+	l := srv.link(s.Peer().TLS)
+	applied := resp.Int(int64(srv.replica.Applied()))
 	if !l.leads {
 		state := "connected"
 		if !l.up {
@@ -172,7 +173,7 @@ func role(s *session, _ [][]byte) resp.Value {
 
 // infoReplication writes the leader and the followers in the fields of Redis. The section Raft has the state of Raft.
 func infoReplication(srv *Server, w *infoWriter) {
-	l := srv.link(w.client)
+	l := srv.link(w.secure)
 	if srv.machine.Follows() {
 		srv.infoFollower(w)
 	} else if l.leads {

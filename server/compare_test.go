@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestCorruptNodeIsNamed changes the state of one of three nodes while it is down: one written row more, at a revision
@@ -26,7 +27,7 @@ func TestCorruptNodeIsNamed(t *testing.T) {
 	changeBehind(t, filepath.Join(bad.dir, "data"))
 	bad.open(t)
 	next := 0
-	holds(t, "every node names the one that differs", func() bool {
+	talk.Until(t, "every node names the one that differs", func() bool {
 		next++
 		nodes[0].do(t, "DEBUG POPULATE 1500 k"+strconv.Itoa(next))
 		for _, n := range nodes {
@@ -58,7 +59,7 @@ func openThree(t *testing.T, options ...string) (nodes []*groupNode) {
 		}
 		t.Cleanup(func() { n.Close() })
 	}
-	holds(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
+	talk.Until(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
 	return nodes
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestFullDisks: a follower whose disk fills up says so early, to all members. These go on without it, until the voters that have room are no
@@ -13,7 +14,7 @@ import (
 func TestFullDisks(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
-	var logs [3]lockedBuffer
+	var logs [3]talk.Log
 	for i, n := range nodes {
 		n.Close()
 		n.log = &logs[i]
@@ -21,7 +22,7 @@ func TestFullDisks(t *testing.T) {
 	}
 	full := nodes[2]
 	alarms := func(n *groupNode) string { return n.do(t, "RAFT ALARM LIST").String() }
-	holds(t, "a quiet beginning", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
+	talk.Until(t, "a quiet beginning", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
 	free, err := diskspace.Free(full.dir)
 	if err != nil {
 		t.Fatal(err)
@@ -34,15 +35,15 @@ func TestFullDisks(t *testing.T) {
 	}
 	reserve(full, free/4*3) // which is half as much again as there is, for LOWDISK
 	for _, n := range nodes {
-		holds(t, "an early alarm", func() bool { return strings.Contains(alarms(n), "LOWDISK") })
+		talk.Until(t, "an early alarm", func() bool { return strings.Contains(alarms(n), "LOWDISK") })
 	}
 	if got := full.do(t, "SET k 1").String(); got != "OK" {
 		t.Errorf("before the reserve is touched SET = %s", got)
 	}
 	reserve(full, 2*free)
 	for i, n := range nodes {
-		holds(t, "an alarm", func() bool { return strings.Contains(alarms(n), "FULLDISK") && !strings.Contains(alarms(n), "LOWDISK") })
-		holds(t, "the log", func() bool { return strings.Contains(logs[i].String(), "Alarm FULLDISK") })
+		talk.Until(t, "an alarm", func() bool { return strings.Contains(alarms(n), "FULLDISK") && !strings.Contains(alarms(n), "LOWDISK") })
+		talk.Until(t, "the log", func() bool { return strings.Contains(logs[i].String(), "Alarm FULLDISK") })
 	}
 	if got := full.do(t, "SET k 1").String(); !strings.Contains(got, "NOSPACE") {
 		t.Errorf("with a full disk SET = %s", got)
@@ -51,7 +52,7 @@ func TestFullDisks(t *testing.T) {
 		t.Errorf("another member has room, and SET = %s", got)
 	}
 	reserve(nodes[1], 2*free)
-	holds(t, "a refusal by all", func() bool {
+	talk.Until(t, "a refusal by all", func() bool {
 		return strings.Contains(nodes[0].do(t, "SET k 1").String(), "NOSPACE the members whose disks have room are no quorum")
 	})
 	if got := nodes[0].do(t, "DEL k").String(); got != "(integer) 1" {
@@ -59,8 +60,8 @@ func TestFullDisks(t *testing.T) {
 	}
 	reserve(nodes[1], 0)
 	reserve(full, 0)
-	holds(t, "room", func() bool { return nodes[0].do(t, "SET k 1").String() == "OK" })
-	holds(t, "an end", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
+	talk.Until(t, "room", func() bool { return nodes[0].do(t, "SET k 1").String() == "OK" })
+	talk.Until(t, "an end", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
 	for i := range logs {
 		for _, once := range []string{"Alarm LOWDISK\" member=" + full.addr(), "Alarm FULLDISK\" member=" + full.addr(), "Alarm FULLDISK\" member=" + nodes[1].addr()} {
 			if got := strings.Count(logs[i].String(), once); got != 1 {
@@ -74,20 +75,20 @@ func TestFullDisks(t *testing.T) {
 func TestLostMember(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
-	var log lockedBuffer
+	var log talk.Log
 	nodes[0].Close()
 	nodes[0].log = &log
 	nodes[0].open(t)
 	lost := nodes[2]
 	lost.Close()
-	holds(t, "an alarm", func() bool {
+	talk.Until(t, "an alarm", func() bool {
 		return strings.Contains(nodes[0].do(t, "RAFT ALARM LIST").String(), "LOST") && strings.Contains(log.String(), "Alarm LOST")
 	})
 	if got := len(nodes[0].group.Alarms()); got != 1 {
 		t.Errorf("%d alarms, want 1: %v", got, nodes[0].group.Alarms())
 	}
 	lost.open(t)
-	holds(t, "its end", func() bool { return strings.Contains(log.String(), "The alarm LOST has ended") })
+	talk.Until(t, "its end", func() bool { return strings.Contains(log.String(), "The alarm LOST has ended") })
 	said := log.String()
 	if strings.Count(said, "Alarm LOST\" member="+lost.addr()) != 1 {
 		t.Errorf("the log does not name the lost member once:\n%s", said)

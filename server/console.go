@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
@@ -25,14 +27,6 @@ func (srv *Server) keepLog() {
 	if srv.conf.Int("metrics-port") != 0 {
 		srv.log = slog.New(srv.journal.Handler(srv.log.Handler()))
 	}
-}
-
-// serveInside starts a loop for the console's connections alone, so that the console's reads do not delay clients.
-func (n *network) serveInside() {
-	l := newLoop(n.srv, len(n.srv.loops))
-	l.goroutine(n.ended)
-	n.srv.loops = append(n.srv.loops, l)
-	n.inside = l
 }
 
 // Name returns node-name, or the node's address for clients if that is not set.
@@ -67,9 +61,7 @@ func (c consoleNode) Dial() (*client.Conn, error) {
 	if srv.loading.Load() {
 		return nil, client.Refusal(members.LoadingReply.Text())
 	}
-	near, far := net.Pipe()
-	go srv.net.serveStream(srv.net.inside, newStreamConn(far, overUnix, consoleAddress), func() {})
-	conn := client.Over(near)
+	conn := client.Over(srv.clients.Dial(consoleAddress))
 	if _, err := conn.Do(time.Second, "AUTH", accounts.ConsoleUser, srv.users.ConsoleKey); err != nil {
 		conn.Close()
 		return nil, err
@@ -113,7 +105,7 @@ func (c consoleNode) Password() string {
 }
 
 func (c consoleNode) WrongPassword(from string) {
-	c.srv.wrongPasswords.Note(c.srv.log, from, c.srv.mono())
+	c.srv.stats.WrongPasswords.Note(c.srv.log, from, c.srv.mono())
 }
 
 func (c consoleNode) Trusts(from string) bool {
@@ -121,19 +113,16 @@ func (c consoleNode) Trusts(from string) bool {
 	return !c.srv.conf.View().Bool("protected-mode") || err == nil && net.ParseIP(host).IsLoopback()
 }
 
-func (c consoleNode) Hosts() (list []string) {
+func (c consoleNode) Hosts() []string {
 	view := c.srv.conf.View()
-	for _, host := range bindHosts(view.List("bind")) {
-		list = append(list, host.name)
-	}
-	return append(list, view.String("cluster-announce-ip"))
+	return append(members.BoundHosts(view), view.String("cluster-announce-ip"))
 }
 
 // raftFigures runs RAFT FIGURES seconds. It returns the load that this node has noted over that time.
-func raftFigures(s *session, args [][]byte) resp.Value {
-	seconds, ok := parseUint(args[2])
+func (srv *Server) raftFigures(_ *clients.Session, args [][]byte) resp.Value {
+	seconds, ok := argv.Uint(args[2])
 	if !ok {
-		return errNotInteger
+		return argv.ErrNotInteger
 	}
-	return s.srv.figures.Value(secondsOf(int64(min(seconds, 1<<30))))
+	return srv.figures.Value(time.Duration(min(seconds, 1<<30)) * time.Second)
 }

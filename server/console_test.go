@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestConsoleAsksThisNode goes the way of the page, from the password to the answers. The page itself is tested in test/console.
@@ -17,7 +18,7 @@ func TestConsoleAsksThisNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var log lockedBuffer
+	var log talk.Log
 	n := startNodeLogging(t, &log, "--metrics-port", fmt.Sprint(port), "--requirepass", "secret", "--node-name", "ams-1")
 	address := fmt.Sprintf("http://127.0.0.1:%d/console/", port)
 	if !strings.Contains(log.String(), address) {
@@ -25,8 +26,8 @@ func TestConsoleAsksThisNode(t *testing.T) {
 	}
 	c := n.wire(t)
 	for _, args := range [][]string{{"AUTH", "secret"}, {"SET", "k", "v"}} {
-		c.send(args...)
-		c.want("+ OK")
+		c.Send(args...)
+		c.Want("+ OK")
 	}
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -66,20 +67,20 @@ func TestConsoleAsksThisNode(t *testing.T) {
 			t.Errorf("%s %s: %.3000s\nwant %s", q[0], q[1], got, q[2])
 		}
 	}
-	waitFor(t, "the console's connections end", func() bool { return n.clients.len() == 1 })
+	talk.Until(t, "the console's connections end", func() bool { return n.clients.Count().Connected == 1 })
 }
 
 // TestTimesOfRevisionsOutliveARestart: the console would show no times of what was written before.
 func TestTimesOfRevisionsOutliveARestart(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir)
-	n.dial(t).want("SET k v", "OK")
+	n.dial(t).Want("SET k v", "OK")
 	made := consoleNode{n.Server}.When(1)
 	if err := n.Close(); err != nil || made == 0 {
 		t.Fatalf("revision 1 was made in second %d: %v", made, err)
 	}
 	n = startNode(t, "--dir", dir)
-	n.dial(t).want("SET k w", "OK")
+	n.dial(t).Want("SET k w", "OK")
 	node, last := consoleNode{n.Server}, n.revision()
 	if got := node.When(1); got != made || node.When(2) < made || node.When(last+1) != 0 || node.RevisionAt(made-1) != 0 || node.RevisionAt(made+100) != last {
 		t.Errorf("after a restart revision 1 was made in second %d and the next in %d, want %d; %d is the last of that time", got, node.When(2), made, node.RevisionAt(made+100))

@@ -13,12 +13,13 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // leading is the node that leads.
 func leading(t *testing.T, nodes []*groupNode) (leader *groupNode) {
 	t.Helper()
-	holds(t, "somebody leads", func() bool {
+	talk.Until(t, "somebody leads", func() bool {
 		for _, n := range nodes {
 			if n.leads() {
 				leader = n
@@ -50,7 +51,7 @@ func fillAll(t *testing.T, n *groupNode) {
 func awaitPasses(t *testing.T, n *groupNode, more uint64, meanwhile func()) {
 	t.Helper()
 	before := n.group.ContentPasses()
-	holds(t, "the content is compared", func() bool {
+	talk.Until(t, "the content is compared", func() bool {
 		meanwhile()
 		return n.group.ContentPasses() >= before+more
 	})
@@ -109,7 +110,7 @@ func TestRotIsFound(t *testing.T) {
 			leader := leading(t, nodes)
 			bad := nodes[slices.IndexFunc(nodes, func(n *groupNode) bool { return (n == leader) == c.leads })]
 			c.rot(t, bad)
-			holds(t, "every node names the one that differs", func() bool {
+			talk.Until(t, "every node names the one that differs", func() bool {
 				for _, n := range nodes {
 					info := n.do(t, "INFO replication").Text
 					if !strings.Contains(info, "corrupt_nodes:"+members.FormatID(bad.replica.ID())+"\r\n") {

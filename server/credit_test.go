@@ -6,20 +6,21 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // maker returns the client and the node that made a key's newest version.
 func (c *wireClient) maker(key string) string {
-	c.t.Helper()
+	c.T.Helper()
 	r := c.asks("HISTORY", key, "REV", "COUNT", "1", "WHO")
 	if len(r.Elems) != 1 || len(r.Elems[0].Elems) != 7 {
-		c.t.Fatalf("HISTORY %s has the newest entry %s", key, plain(r))
+		c.T.Fatalf("HISTORY %s has the newest entry %s", key, talk.Plain(r))
 	}
 	e := r.Elems[0].Elems
 	if made := time.Unix(e[6].Int, 0); time.Since(made).Abs() > time.Minute {
-		c.t.Errorf("%s was changed at %v", key, made)
+		c.T.Errorf("%s was changed at %v", key, made)
 	}
-	return plain(e[4]) + " through " + plain(e[5])
+	return talk.Plain(e[4]) + " through " + talk.Plain(e[5])
 }
 
 // TestHistorySaysWho is what a client is known by, and that a restart forgets nothing.
@@ -46,15 +47,15 @@ func TestHistorySaysWho(t *testing.T) {
 			c.line(line)
 		}
 		want[test.key] = test.client + " through ams-1"
-		waitFor(t, test.key+" to be changed by "+test.client+", and not "+reader.maker(test.key), func() bool { return reader.maker(test.key) == want[test.key] })
+		talk.Until(t, test.key+" to be changed by "+test.client+", and not "+reader.maker(test.key), func() bool { return reader.maker(test.key) == want[test.key] })
 	}
 
 	waits := n.wire(t)
 	waits.line("CLIENT SETNAME worker")
-	waits.send("BLPOP", "queue", "0")
+	waits.Send("BLPOP", "queue", "0")
 	n.untilBlocked(t, 1)
 	reader.line("RPUSH queue job")
-	waitFor(t, "the worker to take the job", func() bool { return reader.maker("queue") == "worker through ams-1" })
+	talk.Until(t, "the worker to take the job", func() bool { return reader.maker("queue") == "worker through ams-1" })
 
 	if got := reader.line("HISTORY a WHO COUNT 1 REV"); !strings.HasPrefix(got, "1-0 set 1 1 127.0.0.1 ams-1 1") {
 		t.Errorf("the history of a is %s", got)
@@ -84,9 +85,9 @@ func TestClientsTakeTurns(t *testing.T) {
 	}
 	for range 200 {
 		for i, c := range clients {
-			c.send("SET", string(rune('a'+i)), "1")
+			c.Send("SET", string(rune('a'+i)), "1")
 			if i%2 == 0 {
-				c.send("INCR", string(rune('a'+i)))
+				c.Send("INCR", string(rune('a'+i)))
 			}
 		}
 	}
@@ -105,7 +106,7 @@ func TestClientsTakeTurns(t *testing.T) {
 		}
 		for _, e := range r.Elems {
 			if e.Elems[4].Text != name {
-				t.Fatalf("%s was changed by %s: %s", name, e.Elems[4].Text, plain(e))
+				t.Fatalf("%s was changed by %s: %s", name, e.Elems[4].Text, talk.Plain(e))
 			}
 		}
 	}
@@ -119,9 +120,9 @@ func TestGroupKnowsWho(t *testing.T) {
 		through.do(t, "SET k v")
 		rev := through.revision()
 		for _, n := range nodes {
-			holds(t, "the write to arrive", func() bool { return n.revision() >= rev })
+			talk.Until(t, "the write to arrive", func() bool { return n.revision() >= rev })
 			e := n.do(t, "HISTORY k REV COUNT 1 WHO").Elems[0].Elems
-			if got, want := plain(e[4])+" through "+plain(e[5]), "127.0.0.1 through "+through.addr(); got != want {
+			if got, want := talk.Plain(e[4])+" through "+talk.Plain(e[5]), "127.0.0.1 through "+through.addr(); got != want {
 				t.Errorf("%s says that k was changed by %s, want %s", n.addr(), got, want)
 			}
 		}
@@ -136,7 +137,7 @@ func TestClientsAreNamedFromTheirVersionOn(t *testing.T) {
 	}
 	n.do(t, "SET old 1")
 	e := n.do(t, "HISTORY old WHO").Elems[0].Elems
-	if got := plain(e[4]) + plain(e[5]) + plain(e[6]); got != "" {
+	if got := talk.Plain(e[4]) + talk.Plain(e[5]) + talk.Plain(e[6]); got != "" {
 		t.Errorf("a program that knows no names says %q", got)
 	}
 	if err := n.Close(); err != nil {
@@ -144,10 +145,10 @@ func TestClientsAreNamedFromTheirVersionOn(t *testing.T) {
 	}
 	n.open(t)
 	defer n.Close()
-	holds(t, "the node names clients", n.namesClients)
+	talk.Until(t, "the node names clients", n.writer.NamesClients)
 	n.do(t, "SET new 1")
 	for key, want := range map[string]string{"old": "", "new": "127.0.0.1"} {
-		if got := plain(n.do(t, "HISTORY "+key+" WHO").Elems[0].Elems[4]); got != want {
+		if got := talk.Plain(n.do(t, "HISTORY "+key+" WHO").Elems[0].Elems[4]); got != want {
 			t.Errorf("%s was changed by %s, want %s", key, got, want)
 		}
 	}

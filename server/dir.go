@@ -7,11 +7,13 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
-	"golang.org/x/sys/unix"
 )
 
 // openDir makes and locks the data directory, and checks that this version may open it. Each error says what to do.
@@ -41,7 +43,7 @@ func (srv *Server) openDir(dir string) error {
 		return err
 	}
 	if err := datadir.Close(dir); err != nil {
-		srv.log.Warn("Other users of this machine may be able to read the data: permissions could not be taken back", "err", oneLine(err.Error()))
+		srv.log.Warn("Other users of this machine may be able to read the data: permissions could not be taken back", "err", words.OneLine(err.Error()))
 	}
 	srv.lock = lock
 	return nil
@@ -79,7 +81,7 @@ func adviseOpen(dir string, err error) error {
 	if errors.As(err, &data) {
 		return data
 	}
-	text := oneLine(err.Error())
+	text := words.OneLine(err.Error())
 	var network *net.OpError
 	for _, other := range []error{replica.ErrInUse, replica.ErrNewer, replica.ErrRemoved, replica.ErrAddress, unix.EMFILE, unix.EADDRINUSE} {
 		if errors.Is(err, other) {
@@ -96,5 +98,3 @@ func adviseOpen(dir string, err error) error {
 	}
 	return fmt.Errorf("%s; the data directory %s is damaged: check the disk, and restore the directory from a backup", text, dir)
 }
-
-func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }

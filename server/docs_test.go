@@ -13,8 +13,7 @@ var rewriteDocs = flag.Bool("rewrite", false, "write docs/commands.md anew")
 // TestCommandsPage holds docs/commands.md to the table of commands.
 func TestCommandsPage(t *testing.T) {
 	const file = "../docs/commands.md"
-	table, _ := bind(command.Families(), sessionFamilies())
-	want := command.Markdown(table)
+	want := command.Markdown(startNode(t).clients.Table())
 	if *rewriteDocs {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

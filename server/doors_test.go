@@ -3,6 +3,8 @@ package server
 import (
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestMemberWithoutPassword: a node that joins a protected cluster, and has no requirepass of its own, asks clients for the password that members show each other.
@@ -25,7 +27,7 @@ func TestMemberWithoutPassword(t *testing.T) {
 		}
 	}
 	protected("after joining")
-	holds(t, "two voters", func() bool { return len(first.replica.Membership().Voters) == 2 })
+	talk.Until(t, "two voters", func() bool { return len(first.replica.Membership().Voters) == 2 })
 	second.Close()
 	second.open(t, "--masterauth", "secret")
 	defer func() { second.Close() }()
@@ -34,7 +36,7 @@ func TestMemberWithoutPassword(t *testing.T) {
 
 // TestLeftoverOfReplication: a node alone does not ask for masterauth, which a file from a replica of Redis may hold.
 func TestLeftoverOfReplication(t *testing.T) {
-	startNode(t, "--masterauth", "secret").dial(t).want("GET a", "(nil)")
+	startNode(t, "--masterauth", "secret").dial(t).Want("GET a", "(nil)")
 }
 
 // TestBadAddresses: an address or a name of a member that would spoil a line of a file or a reply is refused.
@@ -48,11 +50,11 @@ func TestBadAddresses(t *testing.T) {
 		`RAFT ADD 7 10.0.0.1:17000 10.0.0.1:7000 "name\nmember"`,
 		`RAFT HELLO 1 7 "10.0.0.1\nmember 3:17000" 10.0.0.1:7000`,
 	} {
-		if got := c.do(line); !strings.HasPrefix(got, "(error) ERR") {
+		if got := c.Say(line); !strings.HasPrefix(got, "(error) ERR") {
 			t.Errorf("%s = %s, want an error", line, got)
 		}
 	}
-	if got := c.do("RAFT MEMBERS"); strings.Contains(got, "10.0.0.1") {
+	if got := c.Say("RAFT MEMBERS"); strings.Contains(got, "10.0.0.1") {
 		t.Errorf("RAFT MEMBERS = %s", got)
 	}
 }

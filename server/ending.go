@@ -55,24 +55,16 @@ func (srv *Server) close() error {
 		srv.chores.end()
 	}
 	srv.exports.end()
-	if srv.net != nil {
-		srv.net.stopAccepting()
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeMax)
 	defer cancel()
-	if srv.net != nil {
-		srv.net.quiesce(ctx)
-	}
-	if err := srv.batcher.Drain(ctx); err != nil {
-		srv.log.Warn("some writes were not settled before the end", "err", err)
-	}
-	srv.endBeside()
-	if srv.net != nil {
-		srv.net.quiesce(ctx) // the loops handle the replies to the drained writes
-		srv.net.stop(ctx)
-	}
-	srv.batcher.Close()
-	srv.changes.End()
+	srv.clients.Close(ctx, func() {
+		if err := srv.writer.Batcher.Drain(ctx); err != nil {
+			srv.log.Warn("some writes were not decided before the end", "err", err)
+		}
+		srv.writer.EndBeside()
+	})
+	srv.writer.Batcher.Close()
+	srv.clients.Changes().End()
 	if srv.chores != nil {
 		srv.chores.wait()
 	}
@@ -80,9 +72,7 @@ func (srv *Server) close() error {
 	srv.exports.wait()
 	srv.group.HandOver()
 	err := srv.replica.Close()
-	if srv.syncer != nil {
-		srv.syncer.Close()
-	}
+	srv.writer.Close()
 	srv.lock.Close()
 	srv.log.Info("Redoubt is now ready to exit, bye bye...")
 	return err

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // infoNumber is a field of an INFO.
@@ -29,9 +31,9 @@ func infoNumber(t *testing.T, info, name string) int64 {
 
 // bounded is what maxmemory is compared with, as Redis reckons it.
 func (c *testClient) bounded() int64 {
-	c.t.Helper()
-	info := c.do("INFO memory")
-	return infoNumber(c.t, info, "used_memory") - infoNumber(c.t, info, "mem_not_counted_for_evict")
+	c.T.Helper()
+	info := c.Say("INFO memory")
+	return infoNumber(c.T, info, "used_memory") - infoNumber(c.T, info, "mem_not_counted_for_evict")
 }
 
 // flood is what clients of a flood saw.
@@ -150,8 +152,8 @@ func TestFloodStaysInBounds(t *testing.T) {
 			if len(f.others) > 0 || (f.oom > 0) != c.oom {
 				t.Errorf("%d times -OOM, %d other errors %.1q", f.oom, len(f.others), f.others)
 			}
-			end, evicted := watch.bounded(), watch.field("stats", "evicted_keys")
-			t.Logf("top %d, end %d, evicted %d, keys %s", top, end, evicted, watch.do("DBSIZE"))
+			end, evicted := watch.bounded(), watch.Field("stats", "evicted_keys")
+			t.Logf("top %d, end %d, evicted %d, keys %s", top, end, evicted, watch.Say("DBSIZE"))
 			if limit := int64(floodMemory + floodMemory/10); top > limit {
 				t.Errorf("%d bytes at the top, more than %d", top, limit)
 			}
@@ -179,7 +181,7 @@ func TestFloodOfCollections(t *testing.T) {
 	f := flood{verb: "HMSET"}
 	for round := range 40 {
 		if round == 30 {
-			watch.want("FLUSHALL", "OK")
+			watch.Want("FLUSHALL", "OK")
 		}
 		if err := f.client(n.addr, round, depth, depth, fields); err != nil {
 			t.Fatal(err)
@@ -195,12 +197,12 @@ func TestFloodOfCollections(t *testing.T) {
 
 // fill writes keys until what counts is near a bound that many bytes away, sets it, and returns how many.
 func (c *testClient) fill(policy, suffix string, bytes int64) (keys int) {
-	c.t.Helper()
+	c.T.Helper()
 	limit := c.bounded() + bytes
-	c.do("CONFIG SET maxmemory-policy " + policy + " maxmemory " + strconv.FormatInt(limit, 10))
+	c.Say("CONFIG SET maxmemory-policy " + policy + " maxmemory " + strconv.FormatInt(limit, 10))
 	for ; keys%16 != 0 || c.bounded()+4096 < limit; keys++ {
-		if got := c.do(fmt.Sprintf("SET key:%d x%s", keys, suffix)); got != "OK" {
-			c.t.Fatalf("%s: SET of key %d below the bound = %s", policy, keys, got)
+		if got := c.Say(fmt.Sprintf("SET key:%d x%s", keys, suffix)); got != "OK" {
+			c.T.Fatalf("%s: SET of key %d below the bound = %s", policy, keys, got)
 		}
 	}
 	return keys
@@ -217,15 +219,15 @@ func TestBoundOfSmallKeys(t *testing.T) {
 			t.Fatalf("%s: %d keys are 40 KiB", policy, n)
 		}
 		for i := range n {
-			if got := c.do(fmt.Sprintf("SET again:%d x EX 10000", i)); got != "OK" {
+			if got := c.Say(fmt.Sprintf("SET again:%d x EX 10000", i)); got != "OK" {
 				t.Fatalf("%s: %s", policy, got)
 			}
 		}
-		limit, _ := strconv.ParseInt(strings.Fields(strings.ReplaceAll(c.do("CONFIG GET maxmemory"), `"`, ""))[3], 10, 64)
+		limit, _ := strconv.ParseInt(strings.Fields(strings.ReplaceAll(c.Say("CONFIG GET maxmemory"), `"`, ""))[3], 10, 64)
 		if used := c.bounded(); used > limit+4096 {
 			t.Errorf("%s: %d bytes after as many keys again, more than %d", policy, used, limit)
 		}
-		if evicted := c.field("stats", "evicted_keys"); evicted == 0 {
+		if evicted := c.Field("stats", "evicted_keys"); evicted == 0 {
 			t.Errorf("%s: nothing was evicted", policy)
 		}
 		if strings.HasPrefix(policy, "allkeys") {
@@ -235,11 +237,11 @@ func TestBoundOfSmallKeys(t *testing.T) {
 		n = c.fill(policy, "", 40<<10)
 		refused := 0
 		for i := range n {
-			if c.do(fmt.Sprintf("SET again:%d x", i)) == "(error) OOM command not allowed when used memory > 'maxmemory'." {
+			if c.Say(fmt.Sprintf("SET again:%d x", i)) == "(error) OOM command not allowed when used memory > 'maxmemory'." {
 				refused++
 			}
 		}
-		if evicted := c.field("stats", "evicted_keys"); refused == 0 || evicted > 0 {
+		if evicted := c.Field("stats", "evicted_keys"); refused == 0 || evicted > 0 {
 			t.Errorf("%s: without volatile keys %d of %d SETs were refused, %d keys evicted", policy, refused, n, evicted)
 		}
 	}
@@ -250,22 +252,22 @@ func TestLowerBound(t *testing.T) {
 	t.Parallel()
 	c := startNode(t, "--maxmemory-policy", "allkeys-lru").dial(t)
 	for i := range 2000 {
-		c.do(fmt.Sprintf("SET key:%d %0500d", i, i))
+		c.Say(fmt.Sprintf("SET key:%d %0500d", i, i))
 	}
 	half := c.bounded() / 2
-	c.do("CONFIG SET maxmemory " + strconv.FormatInt(half, 10))
-	deadline := time.Now().Add(groupPatience)
+	c.Say("CONFIG SET maxmemory " + strconv.FormatInt(half, 10))
+	deadline := time.Now().Add(talk.Patience)
 	for c.bounded() > half+half/100 {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d bytes are kept, more than %d", c.bounded(), half)
 		}
 	}
-	if n, err := strconv.Atoi(strings.TrimPrefix(c.do("DBSIZE"), "(integer) ")); err != nil || n < 800 || n > 1100 {
+	if n, err := strconv.Atoi(strings.TrimPrefix(c.Say("DBSIZE"), "(integer) ")); err != nil || n < 800 || n > 1100 {
 		t.Errorf("half of the memory keeps %d of 2000 keys (%v)", n, err)
 	}
-	c.do("CONFIG SET maxmemory-policy volatile-lru")
-	c.do("CONFIG SET maxmemory 1")
-	left := strings.Trim(c.do("RANDOMKEY"), `"`) // all are equally old by a clock of seconds, so any may be gone
+	c.Say("CONFIG SET maxmemory-policy volatile-lru")
+	c.Say("CONFIG SET maxmemory 1")
+	left := strings.Trim(c.Say("RANDOMKEY"), `"`) // all are equally old by a clock of seconds, so any may be gone
 	for _, line := range []struct{ line, want string }{
 		{"SET a b", "(error) OOM command not allowed when used memory > 'maxmemory'."},
 		{"DEL " + left, "(integer) 1"},
@@ -277,7 +279,7 @@ func TestLowerBound(t *testing.T) {
 		{"SET a b", "QUEUED"},
 		{"EXEC", "1) OK"},
 	} {
-		if got := c.do(line.line); got != line.want {
+		if got := c.Say(line.line); got != line.want {
 			t.Errorf("%s = %s, want %s", line.line, got, line.want)
 		}
 	}
@@ -294,7 +296,7 @@ func TestObjectByPolicy(t *testing.T) {
 		"SET fresh v", "OBJECT FREQ fresh", "GET fresh", "OBJECT FREQ fresh", "APPEND fresh w", "OBJECT FREQ fresh", "OBJECT ENCODING fresh", "OBJECT FREQ fresh",
 		"DEL fresh", "SET fresh v", "OBJECT FREQ fresh", "TOUCH fresh", "OBJECT FREQ fresh", "EXPIRE fresh 100", "OBJECT FREQ fresh",
 	} {
-		want, got := real.do(line), ours.do(line)
+		want, got := real.Say(line), ours.Say(line)
 		if strings.HasPrefix(line, "OBJECT IDLETIME") && strings.HasPrefix(want, "(integer) ") && strings.HasPrefix(got, "(integer) ") {
 			continue // seconds since the SET, which were not the same ones
 		}
@@ -308,7 +310,7 @@ func TestObjectByPolicy(t *testing.T) {
 func TestNoTouch(t *testing.T) {
 	n := startNode(t, "--enable-debug-command", "yes", "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0")
 	c := n.dial(t)
-	c.want("SET k v", "OK")
+	c.Want("SET k v", "OK")
 	for _, step := range []struct{ line, uses string }{
 		{"GET k", "6"},
 		{"DEBUG OBJECT k", "6"},
@@ -320,8 +322,8 @@ func TestNoTouch(t *testing.T) {
 		{"CLIENT NO-TOUCH OFF", "7"},
 		{"GET k", "8"},
 	} {
-		c.do(step.line)
-		if got := c.do("OBJECT FREQ k"); got != "(integer) "+step.uses {
+		c.Say(step.line)
+		if got := c.Say("OBJECT FREQ k"); got != "(integer) "+step.uses {
 			t.Errorf("after %s the key has %s uses, want %s", step.line, got, step.uses)
 		}
 	}
@@ -337,7 +339,7 @@ func TestNoTouch(t *testing.T) {
 			t.Fatal(r, err)
 		}
 	}
-	c.want("OBJECT FREQ k", "(integer) 8")
+	c.Want("OBJECT FREQ k", "(integer) 8")
 }
 
 // TestHistoryUnderMaxmemory overwrites one key until its past alone would fill maxmemory: no write is refused, and history is
@@ -360,8 +362,8 @@ func TestHistoryUnderMaxmemory(t *testing.T) {
 			}
 		}
 	}
-	c, deadline := n.dial(t), time.Now().Add(groupPatience)
-	for strings.Contains(c.do("AT 2 GET key"), `"1"`) {
+	c, deadline := n.dial(t), time.Now().Add(talk.Patience)
+	for strings.Contains(c.Say("AT 2 GET key"), `"1"`) {
 		if time.Now().After(deadline) {
 			t.Fatal("nothing of history is compacted")
 		}
@@ -373,14 +375,14 @@ func TestHistoryWithoutLimits(t *testing.T) {
 	n := startNode(t, "--history-max-age", "0", "--history-max-changes", "0", "--history-max-bytes", "0")
 	c := n.dial(t)
 	for i := range 50 {
-		c.want("SET key "+strconv.Itoa(i), "OK")
+		c.Want("SET key "+strconv.Itoa(i), "OK")
 	}
 	before := n.machine.Space().Store.Revision()
 	for range 3 { // what housekeeping does each second
 		n.chores.round()
 	}
-	c.want("SET key last", "OK")
-	c.want("AT "+strconv.FormatUint(before-20, 10)+" GET key", `"29"`)
+	c.Want("SET key last", "OK")
+	c.Want("AT "+strconv.FormatUint(before-20, 10)+" GET key", `"29"`)
 	n.machine.RLock()
 	defer n.machine.RUnlock()
 	if compacted := n.machine.Space().Store.Compacted(); compacted > 0 {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -8,12 +9,16 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
@@ -24,16 +29,12 @@ import (
 
 // Limits of exports.
 const (
-	exportsMax     = 4               // exports at a time
-	exportTries    = 3               // attempts to write the file, if compaction passes its revision each time
-	exportPing     = 5 * time.Second // between the newlines that tell the client to wait while the file is written
-	exportIdleMax  = time.Minute     // for the client to take a piece; the default of Redis' repl-timeout
-	exportPiece    = 256 << 10       // bytes read from the file and sent at a time
-	exportUnsent   = 64 << 10        // the next piece is read when at most this many bytes of the last one are unsent
-	exportSync     = 4 << 20         // bytes between two flushes to the disk; small ones do not delay the flushes of the log for long
-	exportSpare    = 2 * exportSync  // bytes that must be free on the disk beyond free-space-reserve
-	exportPrefix   = "export-"       // of the temporary file's name
-	exportHoldsMax = 2               // while an export is written, history may hold this many times its usual number of changes
+	exportsMax     = 4              // exports at a time
+	exportTries    = 3              // attempts to write the file, if compaction passes its revision each time
+	exportSync     = 4 << 20        // bytes between two flushes to the disk; small ones do not delay the flushes of the log for long
+	exportSpare    = 2 * exportSync // bytes that must be free on the disk beyond free-space-reserve
+	exportPrefix   = "export-"      // of the temporary file's name
+	exportHoldsMax = 2              // while an export is written, history may hold this many times its usual number of changes
 )
 
 // Errors of exports.
@@ -49,42 +50,24 @@ type exports struct {
 	mu    sync.Mutex
 	list  map[*export]struct{}
 	ended bool           // no export may begin any more
-	done  sync.WaitGroup // goroutines of exports for clients
+	done  sync.WaitGroup // counts the exports in list
 
-	moves atomic.Int32 // MIGRATE commands under way
 }
 
-// export is a copy of all data, for a client or for writeDump. An export for a client has a goroutine, which writes the file and hands it to the session's
-// loop piece by piece.
+// export is a copy of all data, for a client or for writeDump.
 type export struct {
-	s      *session // nil for writeDump
-	stale  bool     // the client is READONLY, so the data need not be the newest
-	noKeys bool
-	head   string        // sent in front of the file's length
-	rev    uint64        // the revision being written; 0 before and after that. Guarded by exports.mu
-	stop   chan struct{} // closed by end
-	once   sync.Once
-
-	taken   chan struct{} // gets a value when the client has taken nearly all of the last piece
-	waiting bool          // the goroutine waits for taken. Only the session's loop uses this field
+	rev  uint64        // the revision being written; 0 before and after that. Guarded by exports.mu
+	stop chan struct{} // closed by end
+	once sync.Once
 }
 
 // end makes the export stop soon. Any goroutine may call it, more than once.
 func (x *export) end() { x.once.Do(func() { close(x.stop) }) }
 
-// add starts an export for a client, on a new goroutine.
+// add lists an export. The caller must call remove when the export has ended.
 func (l *exports) add(x *export) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.enter(x); err != nil {
-		return err
-	}
-	l.done.Go(x.run)
-	return nil
-}
-
-// enter lists an export. The caller holds l.mu, and must call remove when the export has ended.
-func (l *exports) enter(x *export) error {
 	switch {
 	case l.ended:
 		return errEnding
@@ -94,6 +77,7 @@ func (l *exports) enter(x *export) error {
 		l.list = map[*export]struct{}{}
 	}
 	l.list[x] = struct{}{}
+	l.done.Add(1)
 	return nil
 }
 
@@ -101,6 +85,7 @@ func (l *exports) remove(x *export) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.list, x)
+	l.done.Done()
 }
 
 // hold notes the revision that an export is writing, or 0 once the file is written.
@@ -122,7 +107,7 @@ func (l *exports) held() (rev uint64) {
 	return rev
 }
 
-// end makes all exports stop soon, and lets no new ones begin. wait returns when those for clients have ended.
+// end makes all exports stop soon, and lets no new ones begin. wait returns when all have ended.
 func (l *exports) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,36 +119,50 @@ func (l *exports) end() {
 
 func (l *exports) wait() { l.done.Wait() }
 
-// run writes the file and sends it to the client, on the export's own goroutine.
-func (x *export) run() {
-	srv := x.s.srv
-	defer srv.exports.remove(x)
-	file, err := x.make()
-	if err != nil {
-		srv.log.Warn("no copy was made for SYNC", "client", x.s.info.id, "err", err)
-		x.s.loop.post(func() { x.s.exportFailed(err) })
-		return
+// exportFor writes all data to an unnamed file for a client: see clients.Node.
+func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) (io.ReadSeekCloser, resp.Value) {
+	x := &export{stop: make(chan struct{})}
+	if err := srv.exports.add(x); err != nil {
+		return nil, resp.Error("ERR " + err.Error())
 	}
-	defer file.Close()
-	if err := x.send(file); err != nil {
-		srv.log.Warn("a copy was not sent to its end", "client", x.s.info.id, "err", err)
+	defer context.AfterFunc(ctx, x.end)()
+	srv.log.Info("A client asks for a copy of all data", "client", to.ID, "addr", to.Remote)
+	srv.stats.Copies.Add(1)
+	file, err := x.make(srv, to, noKeys)
+	if err == nil {
+		return listedFile{file, func() { srv.exports.remove(x) }}, resp.None
 	}
-	x.s.loop.post(x.s.exportDone)
+	srv.exports.remove(x)
+	srv.log.Warn("no copy was made for SYNC", "client", to.ID, "err", err)
+	if errors.Is(err, errNoExportQuorum) {
+		return nil, commit.NoQuorum
+	}
+	return nil, resp.Error("ERR " + words.OneLine(err.Error()))
 }
 
-// make writes the file. Meanwhile it sends the client newlines, so that the client does not take the server for dead.
-func (x *export) make() (*os.File, error) {
-	defer repeat(exportPing, func() {
-		x.s.loop.post(func() { x.s.exportBytes([]byte("\n")) })
-	})()
-	srv := x.s.srv
-	srv.pool.heavy(true)
-	defer srv.pool.heavy(false)
-	if err := x.awaitReadIndex(); err != nil {
-		return nil, err
+// listedFile is the file of an export, which counts as under way until the file is closed.
+type listedFile struct {
+	*os.File
+	unlist func()
+}
+
+func (f listedFile) Close() error {
+	defer f.unlist()
+	return f.File.Close()
+}
+
+func (x *export) make(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
+	srv.pool.Heavy(true)
+	defer srv.pool.Heavy(false)
+	if !to.Stale {
+		if err := x.awaitReadIndex(srv); err != nil {
+			return nil, err
+		}
 	}
 	defer srv.exports.hold(x, 0)
-	return tryExport(x.tryMake)
+	return tryExport(func(fields bool) (*os.File, error) {
+		return x.tryMake(srv, to.ID, keyspace.ExportOptions{Fields: fields, NoKeys: noKeys})
+	})
 }
 
 // tryExport calls try until it succeeds or fails for good. It tries again, up to exportTries times, if compaction passed the revision. It also tries again, with
@@ -181,36 +180,10 @@ func tryExport(try func(fields bool) (*os.File, error)) (*os.File, error) {
 	}
 }
 
-// repeat calls do once every period, on a goroutine of its own, until end is called. end returns when no call of do can follow: make needs this, since the client
-// would take a late newline for a byte of the file.
-func repeat(period time.Duration, do func()) (end func()) {
-	stop := make(chan struct{})
-	var ended sync.WaitGroup
-	ended.Go(func() {
-		tick := time.NewTicker(period)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				do()
-			case <-stop:
-				return
-			}
-		}
-	})
-	return func() {
-		close(stop)
-		ended.Wait()
-	}
-}
-
-// awaitReadIndex returns when this node has applied everything that was committed before the call. For a READONLY client it returns at once.
-func (x *export) awaitReadIndex() error {
-	if x.stale {
-		return nil
-	}
+// awaitReadIndex returns when this node has applied everything that was committed before the call.
+func (x *export) awaitReadIndex(srv *Server) error {
 	done := make(chan error, 1)
-	x.s.srv.replica.ReadIndex(func(err error) { done <- err })
+	srv.replica.ReadIndex(func(err error) { done <- err })
 	select {
 	case err := <-done:
 		if err != nil {
@@ -222,8 +195,7 @@ func (x *export) awaitReadIndex() error {
 	}
 }
 
-func (x *export) tryMake(fields bool) (_ *os.File, err error) {
-	srv := x.s.srv
+func (x *export) tryMake(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
 	file, err := os.CreateTemp(srv.conf.String("dir"), exportPrefix)
 	if err != nil {
 		return nil, err
@@ -238,10 +210,10 @@ func (x *export) tryMake(fields bool) (_ *os.File, err error) {
 	}
 	began := time.Now()
 	to := &exportFile{srv: srv, File: file}
-	if err := x.write(srv, to, keyspace.ExportOptions{Fields: fields, NoKeys: x.noKeys}); err != nil {
+	if err := x.write(srv, to, o); err != nil {
 		return nil, err
 	}
-	srv.log.Info("A copy for SYNC is made", "client", x.s.info.id, "bytes", to.bytes, "took", time.Since(began))
+	srv.log.Info("A copy for SYNC is made", "client", client, "bytes", to.bytes, "took", time.Since(began))
 	return file, nil
 }
 
@@ -249,13 +221,13 @@ func (x *export) tryMake(fields bool) (_ *os.File, err error) {
 func (x *export) write(srv *Server, to *exportFile, o keyspace.ExportOptions) error {
 	now, used := time.Now().Unix(), srv.memoryUsed().Total
 	o.Aux = func(rev uint64) []string {
-		return []string{"redis-ver", redisVersion, "redis-bits", "64", "ctime", strconv.FormatInt(now, 10), "used-mem", strconv.FormatInt(used, 10),
+		return []string{"redis-ver", declare.RedisVersion, "redis-bits", "64", "ctime", strconv.FormatInt(now, 10), "used-mem", strconv.FormatInt(used, 10),
 			"aof-base", "0", "redoubt-ver", srv.version, "redoubt-revision", strconv.FormatUint(rev, 10)}
 	}
 	if err := srv.machine.Export(to, o, func(rev uint64) { srv.exports.hold(x, rev) }, x.stop); err != nil {
 		return err
 	}
-	srv.settleLog()
+	srv.writer.AwaitSync()
 	return nil
 }
 
@@ -281,62 +253,15 @@ func (f *exportFile) Write(b []byte) (int, error) {
 	return n, errors.Join(err, f.File.Sync())
 }
 
-// send hands the file to the session's loop piece by piece, at the pace of the client.
-func (x *export) send(file *os.File) error {
-	size, err := file.Seek(0, io.SeekEnd)
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return err
-	}
-	piece := make([]byte, exportPiece)
-	head := append(piece[:0], fmt.Sprintf("%s$%d\r\n", x.head, size)...)
-	for next := head; ; {
-		x.s.loop.post(func() {
-			x.waiting = true
-			x.s.exportBytes(next)
-		})
-		if err := x.awaitTaken(); err != nil {
-			return err
-		}
-		n, err := file.Read(piece)
-		if n == 0 {
-			if errors.Is(err, io.EOF) {
-				err = nil
-			}
-			return err
-		}
-		next = piece[:n]
-	}
-}
-
-// awaitTaken returns when the client has taken nearly all of the last piece. It fails after exportIdleMax.
-func (x *export) awaitTaken() error {
-	idle := time.NewTimer(exportIdleMax)
-	defer idle.Stop()
-	select {
-	case <-x.taken:
-		return nil
-	case <-x.stop:
-		return errExportGone
-	case <-idle.C:
-		return fmt.Errorf("the client took nothing for %v", exportIdleMax)
-	}
-}
-
 // writeDump writes all data as of one revision to dbfilename in the data directory. The old file stays until the new one is complete and on disk.
 func (srv *Server) writeDump() error {
 	x := &export{stop: make(chan struct{})}
-	srv.exports.mu.Lock()
-	err := srv.exports.enter(x)
-	srv.exports.mu.Unlock()
-	if err != nil {
+	if err := srv.exports.add(x); err != nil {
 		return err
 	}
 	defer srv.exports.remove(x)
-	srv.pool.heavy(true)
-	defer srv.pool.heavy(false)
+	srv.pool.Heavy(true)
+	defer srv.pool.Heavy(false)
 	began, dir := time.Now(), srv.conf.String("dir")
 	var bytes int64
 	file, err := tryExport(func(fields bool) (*os.File, error) {

@@ -7,7 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
@@ -19,17 +21,12 @@ import (
 
 func (srv *Server) newIntake() *fromredis.Intake {
 	return fromredis.New(fromredis.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.table,
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.clients.Table(),
 		Submit: func(origin string, db uint32, args [][]byte, done fromredis.Settled) {
-			srv.submitFor(origin, db, args, done)
+			srv.writer.SubmitFor(origin, db, args, done)
 		},
 		Propose: func(size int, appendTo func([]byte) []byte, done fromredis.Settled) {
-			batch := srv.batcher.OpenFor(size)
-			batch.Body = appendTo(batch.Body)
-			batch.Requests++
-			batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2, Owner: &internalRequest{done}})
-			srv.freeGarbage(batch)
-			srv.batcher.Done()
+			srv.writer.SubmitEncoded("", size, appendTo, done)
 		},
 	})
 }
@@ -39,11 +36,10 @@ const followFresh = 5 * time.Second
 
 // replicaOf is REPLICAOF. It makes the group follow a Redis server, or ends that with NO ONE. Sentinel sends NO ONE to the node that it has chosen as
 // the new master, so this node also becomes the leader.
-func replicaOf(s *session, args [][]byte) resp.Value {
-	srv := s.srv
-	s.reconfigures = true
-	if is(args[1], "NO") && is(args[2], "ONE") {
-		return s.promote()
+func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
+	s.Reconfigures()
+	if argv.Is(args[1], "NO") && argv.Is(args[2], "ONE") {
+		return srv.promote(s)
 	}
 	port, err := strconv.ParseUint(string(args[2]), 10, 16)
 	if err != nil {
@@ -61,11 +57,12 @@ func replicaOf(s *session, args [][]byte) resp.Value {
 	if now := srv.machine.Followed(); now.Active() && now.Source == address && !srv.intake.GaveUp(now.Run) {
 		return resp.Simple("OK Already connected to specified master")
 	}
-	return s.later(func() resp.Value {
+	remote := s.Peer().Remote
+	return s.Later(func() resp.Value {
 		if err := srv.intake.Begin(address); err != nil {
 			return internalReply(err)
 		}
-		srv.log.Info("This group follows another server, and takes no writes until REPLICAOF NO ONE", "server", address, "client", s.info.remote)
+		srv.log.Info("This group follows another server, and takes no writes until REPLICAOF NO ONE", "server", address, "client", remote)
 		return resp.OK()
 	})
 }
@@ -73,29 +70,29 @@ func replicaOf(s *session, args [][]byte) resp.Value {
 // internalReply returns the error reply to a client's command for which the server proposed a request of its own, and that request failed.
 func internalReply(err error) resp.Value {
 	if errors.Is(err, fromredis.ErrNotSettled) {
-		return outcomeUnknown
+		return commit.OutcomeUnknown
 	}
 	return resp.Error(err.Error())
 }
 
 // promote ends following, and makes this node the leader.
-func (s *session) promote() resp.Value {
-	srv := s.srv
+func (srv *Server) promote(s *clients.Session) resp.Value {
 	now := srv.machine.Followed()
 	lead := func(ctx context.Context) error { return srv.replica.Transfer(ctx, srv.replica.ID()) }
 	switch {
 	case !now.Active() && srv.leads():
 		return resp.OK()
 	case !now.Active():
-		return s.changing(lead)
+		return srv.changing(s, lead)
 	case now.Phase == sm.FollowCopying && srv.intake.Quiet() < followFresh:
 		return resp.Error("LOADING Redoubt is copying the data of " + now.Source + ", and has only a part of them; see master_sync_in_progress in INFO replication")
 	}
-	return s.later(func() resp.Value {
+	remote := s.Peer().Remote
+	return s.Later(func() resp.Value {
 		if err := srv.intake.End(); err != nil {
 			return internalReply(err)
 		}
-		srv.log.Info("This group follows no other server any more, and takes writes", "followed", now.Source, "place", now.Offset, "client", s.info.remote)
+		srv.log.Info("This group follows no other server any more, and takes writes", "followed", now.Source, "place", now.Offset, "client", remote)
 		if srv.leads() {
 			return resp.OK()
 		}
@@ -104,24 +101,6 @@ func (s *session) promote() resp.Value {
 		return changed(lead(ctx))
 	})
 }
-
-// refuseFollower returns the error reply to a command that cannot run while the group follows a server, and None if the command can run.
-func (srv *Server) refuseFollower(e *entry) resp.Value {
-	switch {
-	case !srv.intake.Follows():
-		return resp.None
-	case srv.machine.Followed().Phase == sm.FollowCopying && e.Flags&command.Loading == 0:
-		return copyingReply
-	case e.Write != nil && e.Writes() && e.Name != "COMPACT":
-		return readOnlyReply
-	}
-	return resp.None
-}
-
-var (
-	copyingReply  = resp.Error("LOADING Redoubt is copying the data of the server that it follows")
-	readOnlyReply = resp.Error("READONLY You can't write against a read only replica.")
-)
 
 // followerRole returns the reply to ROLE while the group follows a server, and None otherwise.
 func (srv *Server) followerRole() resp.Value {

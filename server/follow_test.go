@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // primary is a server of Redis as far as its replicas see it.
@@ -104,20 +105,20 @@ func TestFollow(t *testing.T) {
 	p := newPrimary(t)
 	host, port, _ := net.SplitHostPort(p.Addr().String())
 	c := startNode(t).dial(t)
-	c.want("REPLICAOF "+host+" "+port, "OK")
+	c.Want("REPLICAOF "+host+" "+port, "OK")
 	first, second, third := strings.Repeat("a", 40), strings.Repeat("b", 40), strings.Repeat("c", 40)
 	is := func(line, want string) {
 		t.Helper()
-		holds(t, line+" = "+want, func() bool { return strings.Contains(c.do(line), want) })
+		talk.Until(t, line+" = "+want, func() bool { return strings.Contains(c.Say(line), want) })
 	}
 
 	r := p.expect("PSYNC ? -1")
 	mark, changes := strings.Repeat("m", 40), aof("SELECT 0", "INCR n", "MULTI", "INCR n", "RPUSH l x", "EXEC")
 	r.say("+FULLRESYNC " + first + " 1000\r\n\n$EOF:" + mark + "\r\n" + dump(t, "n", "5") + mark + changes)
 	is("GET n", `"7"`)
-	c.want("SET n 1", "(error) READONLY You can't write against a read only replica.")
-	c.want("BLPOP l 0", "(error) READONLY You can't write against a read only replica.")
-	c.contains("INFO replication", "role:slave", "master_link_status:up", "slave_repl_offset:"+fmt.Sprint(1000+len(changes)))
+	c.Want("SET n 1", "(error) READONLY You can't write against a read only replica.")
+	c.Want("BLPOP l 0", "(error) READONLY You can't write against a read only replica.")
+	c.Contains("INFO replication", "role:slave", "master_link_status:up", "slave_repl_offset:"+fmt.Sprint(1000+len(changes)))
 	r.Close()
 
 	r = p.expect(fmt.Sprintf("PSYNC %s %d", first, 1000+len(changes)+1))
@@ -125,24 +126,24 @@ func TestFollow(t *testing.T) {
 	changes += aof("INCR n", "REPLCONF GETACK *")
 	for want := fmt.Sprintf("REPLCONF ACK %d", 1000+len(changes)); r.hear() != want; {
 	}
-	c.want("GET n", `"8"`)
+	c.Want("GET n", `"8"`)
 	r.Close()
 
 	r = p.expect(fmt.Sprintf("PSYNC %s %d", second, 1000+len(changes)+1))
 	other := dump(t, "m", "1", "o", "2")
 	r.say(fmt.Sprintf("+FULLRESYNC %s 5\r\n$%d\r\n%s", third, len(other), other[:len(other)-12]))
 	is("GET n", "LOADING")
-	c.contains("REPLICAOF NO ONE", "LOADING")
+	c.Contains("REPLICAOF NO ONE", "LOADING")
 	r.Close()
 
 	r = p.expect("PSYNC ? -1")
 	r.say(fmt.Sprintf("+FULLRESYNC %s 5\r\n$%d\r\n%s", third, len(other), other) + aof("SELECT 0", "PFCOUNT m", "INCR m", "JSON.SET m $ 1", "INCR m"))
 	is("INFO replication", `JSON.SET`)
-	c.want("MGET n m o", "1) (nil)\n2) \"2\"\n3) \"2\"")
-	c.contains("INFO replication", "master_link_status:down")
-	c.want("REPLICAOF NO ONE", "OK")
-	c.want("INCR m", "(integer) 3")
-	c.contains("ROLE", "master")
+	c.Want("MGET n m o", "1) (nil)\n2) \"2\"\n3) \"2\"")
+	c.Contains("INFO replication", "master_link_status:down")
+	c.Want("REPLICAOF NO ONE", "OK")
+	c.Want("INCR m", "(integer) 3")
+	c.Contains("ROLE", "master")
 }
 
 // TestReplicaOfInConfiguration: a new group follows before anybody writes to it.
@@ -152,11 +153,11 @@ func TestReplicaOfInConfiguration(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir, "--replicaof", host, port)
 	c := n.wire(t)
-	c.send("SET", "k", "v")
-	c.want("- " + string(readOnlyReply.Text()))
+	c.Send("SET", "k", "v")
+	c.Want("- READONLY You can't write against a read only replica.")
 	p.expect("PSYNC ? -1").say("-LOADING wait\r\n")
-	c.send("REPLICAOF", "NO", "ONE")
-	c.want("+ OK")
-	c.send("SET", "k", "v")
-	c.want("+ OK")
+	c.Send("REPLICAOF", "NO", "ONE")
+	c.Want("+ OK")
+	c.Send("SET", "k", "v")
+	c.Want("+ OK")
 }

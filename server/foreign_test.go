@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestWipedFirstNode starts the first member of a group again, with an empty directory and the command that once formed the group. It must not take what
@@ -19,9 +20,9 @@ func TestWipedFirstNode(t *testing.T) {
 	nodes, _ := formGroup(t, 0, 0, 0)
 	first := nodes[0]
 	first.Close()
-	holds(t, "another leader", func() bool { return nodes[1].leads() || nodes[2].leads() })
+	talk.Until(t, "another leader", func() bool { return nodes[1].leads() || nodes[2].leads() })
 	id := first.replica.ID()
-	holds(t, "a member that misses it", func() bool { return nodes[1].group.Silence(id) > 2*time.Second })
+	talk.Until(t, "a member that misses it", func() bool { return nodes[1].group.Silence(id) > 2*time.Second })
 	first.dir, first.waits = t.TempDir(), time.Second // more than in the program, as the machine may be busy
 	began := time.Now()
 	first.open(t)
@@ -35,7 +36,7 @@ func TestWipedFirstNode(t *testing.T) {
 		t.Errorf("GET = %s", got)
 	}
 	for _, n := range nodes {
-		holds(t, "an alarm", func() bool { return strings.Contains(n.do(t, "RAFT ALARM LIST").String(), "FOREIGN") })
+		talk.Until(t, "an alarm", func() bool { return strings.Contains(n.do(t, "RAFT ALARM LIST").String(), "FOREIGN") })
 	}
 	first.Close()
 	first.open(t)
@@ -51,7 +52,7 @@ func TestWipedFirstNode(t *testing.T) {
 	first.Close()
 	first.dir = t.TempDir()
 	first.open(t, "--join", nodes[1].addr())
-	holds(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
+	talk.Until(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
 }
 
 // TestInitialClusterByOtherNames: each node names itself localhost, and the others by address.
@@ -107,7 +108,7 @@ func TestLivezAtOnce(t *testing.T) {
 		text, _ := io.ReadAll(r.Body)
 		return r.StatusCode, string(text)
 	}
-	holds(t, "life", func() bool { status, _ := get("/livez"); return status == http.StatusOK })
+	talk.Until(t, "life", func() bool { status, _ := get("/livez"); return status == http.StatusOK })
 	if status, text := get("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(text, "loading") {
 		t.Errorf("/readyz of a node that waits for others is %d %s", status, text)
 	}

@@ -26,10 +26,10 @@ var storingForms = []struct{ line, want string }{
 }
 
 func formKeys(c *testClient) {
-	c.want("RPUSH l 3 1 2", "(integer) 3")
-	c.want("GEOADD g 0 0 here", "(integer) 1")
-	c.want("SET s abc", "OK")
-	c.want("PFADD hll a b c", "(integer) 1")
+	c.Want("RPUSH l 3 1 2", "(integer) 3")
+	c.Want("GEOADD g 0 0 here", "(integer) 1")
+	c.Want("SET s abc", "OK")
+	c.Want("PFADD hll a b c", "(integer) 1")
 }
 
 // position is where the log and the revisions are.
@@ -45,15 +45,15 @@ func TestReadingForms(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	formKeys(c)
-	then := c.do("REVISION")[len("(integer) "):]
+	then := c.Say("REVISION")[len("(integer) "):]
 	applied, revision := n.position()
 	for _, f := range readingForms {
-		before := c.field("stats", "keyspace_hits")
-		c.want(f.line, f.want)
-		if hits := c.field("stats", "keyspace_hits") - before; hits != 1 {
+		before := c.Field("stats", "keyspace_hits")
+		c.Want(f.line, f.want)
+		if hits := c.Field("stats", "keyspace_hits") - before; hits != 1 {
 			t.Errorf("%s: %d hits, want 1", f.line, hits)
 		}
-		if got := c.do("INFO commandstats"); strings.Count(got, "cmdstat_"+f.name+":") != 1 || !strings.Contains(got, "cmdstat_"+f.name+":calls=1,") {
+		if got := c.Say("INFO commandstats"); strings.Count(got, "cmdstat_"+f.name+":") != 1 || !strings.Contains(got, "cmdstat_"+f.name+":calls=1,") {
 			t.Errorf("after %s: %s", f.line, got)
 		}
 	}
@@ -61,15 +61,15 @@ func TestReadingForms(t *testing.T) {
 		t.Errorf("index %d and revision %d after reads, were %d and %d", a, r, applied, revision)
 	}
 	for _, f := range storingForms {
-		c.want(f.line, f.want)
-		c.want("AT "+then+" "+f.line, "(error) ERR AT takes a read command on keys")
+		c.Want(f.line, f.want)
+		c.Want("AT "+then+" "+f.line, "(error) ERR AT takes a read command on keys")
 	}
 	if _, r := n.position(); r != revision+uint64(len(storingForms)) {
 		t.Errorf("revision %d after %d writes, was %d", r, len(storingForms), revision)
 	}
-	c.want("FLUSHALL", "OK")
+	c.Want("FLUSHALL", "OK")
 	for _, f := range readingForms {
-		c.want("AT "+then+" "+f.line, f.want)
+		c.Want("AT "+then+" "+f.line, f.want)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestReadingForms(t *testing.T) {
 func TestReadingFormsInOrder(t *testing.T) {
 	n := startNode(t)
 	w := n.wire(t)
-	w.send("RPUSH", "l", "3")
+	w.Send("RPUSH", "l", "3")
 	for range 3 {
 		w.Append("SORT", "l")
 		w.Append("LPOP", "l")
@@ -87,8 +87,8 @@ func TestReadingFormsInOrder(t *testing.T) {
 		w.Append("SORT", "l")
 		w.Append("EXEC")
 	}
-	w.send("SORT", "l")
-	w.want(": 1")
+	w.Send("SORT", "l")
+	w.Want(": 1")
 	for range 3 {
 		for _, want := range []string{`["3"]`, `"3"`, "(integer) 0", "OK", "QUEUED", "QUEUED", `[(integer) 1 ["3"]]`} {
 			r, err := w.Read()
@@ -106,20 +106,20 @@ func TestReadingFormsInOrder(t *testing.T) {
 func TestReadingFormsWithoutMemory(t *testing.T) {
 	c := startNode(t, "--maxmemory-policy", "volatile-lru").dial(t)
 	formKeys(c)
-	c.want("CONFIG SET maxmemory 1", "OK")
+	c.Want("CONFIG SET maxmemory 1", "OK")
 	const refused = "(error) OOM command not allowed when used memory > 'maxmemory'."
-	c.want("SET a b", refused)
+	c.Want("SET a b", refused)
 	for _, f := range readingForms {
-		c.want(f.line, f.want)
+		c.Want(f.line, f.want)
 	}
 	for _, f := range storingForms[:4] {
-		c.want(f.line, refused)
+		c.Want(f.line, refused)
 	}
-	c.want("MULTI", "OK")
+	c.Want("MULTI", "OK")
 	for _, f := range readingForms {
-		c.want(f.line, "QUEUED")
+		c.Want(f.line, "QUEUED")
 	}
-	if got := c.do("EXEC"); strings.Contains(got, "OOM") || !strings.HasPrefix(got, "1) 1) \"3\"") {
+	if got := c.Say("EXEC"); strings.Contains(got, "OOM") || !strings.HasPrefix(got, "1) 1) \"3\"") {
 		t.Errorf("EXEC = %s", got)
 	}
 }
@@ -129,14 +129,14 @@ func TestFormsRenamed(t *testing.T) {
 	c := startNode(t, "--rename-command", "sort", "arrange").dial(t)
 	formKeys(c)
 	for i, line := range []string{"ARRANGE l DESC", "ARRANGE l STORE to", "AT 1 ARRANGE l DESC"} {
-		if got := c.do(line); strings.Contains(got, "ERR") {
+		if got := c.Say(line); strings.Contains(got, "ERR") {
 			t.Errorf("%d: %s = %s", i, line, got)
 		}
 	}
-	c.want("MULTI", "OK")
-	c.want("ARRANGE l DESC", "QUEUED")
-	c.want("EXEC", "1) "+strings.ReplaceAll(readingForms[0].want, "\n", "\n   "))
-	if got := c.do("INFO commandstats"); strings.Count(got, "cmdstat_sort:") != 1 {
+	c.Want("MULTI", "OK")
+	c.Want("ARRANGE l DESC", "QUEUED")
+	c.Want("EXEC", "1) "+strings.ReplaceAll(readingForms[0].want, "\n", "\n   "))
+	if got := c.Say("INFO commandstats"); strings.Count(got, "cmdstat_sort:") != 1 {
 		t.Errorf("INFO commandstats = %s", strconv.Quote(got))
 	}
 }
@@ -144,11 +144,11 @@ func TestFormsRenamed(t *testing.T) {
 // TestLeasesHaveNoPast: AT does not answer with the leases of today.
 func TestLeasesHaveNoPast(t *testing.T) {
 	c := startNode(t).dial(t)
-	c.want("LEASE GRANT 1000000 ID 7", "(integer) 7")
-	c.want("SET a 1 LEASE 7", "OK")
-	c.want("LEASE REVOKE 7", "(integer) 1")
+	c.Want("LEASE GRANT 1000000 ID 7", "(integer) 7")
+	c.Want("SET a 1 LEASE 7", "OK")
+	c.Want("LEASE REVOKE 7", "(integer) 1")
 	for _, line := range []string{"LEASE LIST", "LEASE TTL 7 KEYS"} {
-		c.want("AT 1 "+line, "(error) ERR AT takes a read command on keys")
+		c.Want("AT 1 "+line, "(error) ERR AT takes a read command on keys")
 	}
-	c.want("AT 1 GET a", `"1"`)
+	c.Want("AT 1 GET a", `"1"`)
 }

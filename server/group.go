@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -17,12 +18,12 @@ import (
 // gets its reply.
 const removedGrace = 300 * time.Millisecond
 
-// newGroup returns the cluster group, and gives package cluster the functions of the server that it needs.
+// newGroup returns the cluster group, and gives package members the functions of the server that it needs.
 func (srv *Server) newGroup(dir string) *members.Group {
 	return members.New(members.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Dir: dir, Run: srv.runID, Semantics: srv.knows, Memory: srv.memory,
-		Submit:   func(request [][]byte, done func(reply []byte, failed bool)) { srv.submit(0, request, done) },
-		Await:    func(request ...[]byte) error { return srv.await(0, request...) },
+		Submit:   func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
+		Await:    func(request ...[]byte) error { return srv.writer.Await(0, request...) },
 		Ready:    srv.isReady,
 		Loading:  srv.loading.Load,
 		User:     accounts.MembersUser,
@@ -30,9 +31,9 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		Listen:   srv.listenForMembers,
 		Admits:   srv.users.Admits,
 		Faults:   srv.faults,
-		Followed: srv.changes.Told,
+		Followed: srv.clients.Changes().Told,
 		Asked: func() {
-			srv.guard.mostFull.Store(!srv.group.QuorumHasRoom())
+			srv.writer.Guard.MostFull.Store(!srv.group.QuorumHasRoom())
 			srv.leadSentinels()
 			srv.reviewUsers()
 		},
@@ -48,7 +49,7 @@ func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 			return nil, err
 		}
 	}
-	_, err = listenAt(view, members.ClientPort(view), func(l net.Listener, _ string) {
+	_, err = members.ListenAt(view, members.ClientPort(view), func(l net.Listener, _ string) {
 		if secure != nil {
 			l = tls.NewListener(l, secure)
 		}
@@ -74,8 +75,8 @@ func (srv *Server) leads() bool { return srv.group.Leads() }
 
 // clientPort returns the port at which a client can reach a member. With tls-cluster, port is the member's port for TLS. Then a client without TLS
 // gets the member's plain port instead, if it has one.
-func (srv *Server) clientPort(node uint64, port int, client transport) int {
-	if !srv.conf.Bool("tls-cluster") || client.Kind() == overTLS {
+func (srv *Server) clientPort(node uint64, port int, secure bool) int {
+	if !srv.conf.Bool("tls-cluster") || secure {
 		return port
 	}
 	plain := srv.group.PlainPort()
@@ -90,7 +91,7 @@ func (srv *Server) clientPort(node uint64, port int, client transport) int {
 // member: that address may lead to the leader in a way that this node does not know.
 func (srv *Server) leadSentinels() {
 	leader := srv.replica.Leader()
-	if !leader.Known || !srv.hub.listening() {
+	if !leader.Known {
 		return
 	}
 	address, members := "", map[string]bool{}
@@ -101,7 +102,7 @@ func (srv *Server) leadSentinels() {
 		members[m.Client] = true
 	}
 	if address != "" {
-		srv.hub.tell(srv.sentinels.Answers(address, func(a string) bool { return members[a] }, srv.mono()))
+		srv.clients.Publish(srv.sentinels.Answers(address, func(a string) bool { return members[a] }, srv.mono()))
 	}
 }
 
@@ -114,5 +115,13 @@ func (srv *Server) endWhenRemoved() {
 	}
 	srv.log.Error("This node was removed from its cluster and serves no more")
 	time.Sleep(removedGrace)
-	srv.fatal(oneLine(replica.ErrRemoved.Error()))
+	srv.fatal(words.OneLine(replica.ErrRemoved.Error()))
+}
+
+// reviewUsers hands the users to the group if the start could not: see accounts.Users.Review. It is called once a second.
+func (srv *Server) reviewUsers() {
+	if !srv.loading.Load() { // the start itself hands the users over
+		membership := srv.replica.Membership()
+		srv.users.Review(srv.leads() && len(membership.Voters)+len(membership.Learners) > 1, srv.pool.Run)
+	}
 }

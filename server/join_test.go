@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestJoinAwaitsStart: a member that is starting may not have in its log yet what it was given for the whole cluster, and nobody joins by its word.
@@ -22,15 +24,15 @@ func TestJoinAwaitsStart(t *testing.T) {
 	first.open(t, "--databases", "32")
 	t.Cleanup(func() { first.Close() })
 	first.loading.Store(true)
-	hello := first.entries["RAFT"].sub
-	hello = hello[slices.IndexFunc(hello, func(e *entry) bool { return e.name == "raft|hello" }):]
-	before := hello[0].stats.calls.Load()
+	hello := first.stats.ByCommand
+	hello = hello[slices.IndexFunc(hello, func(c *diagnostics.CommandStats) bool { return c.Name == "raft|hello" }):]
+	before := hello[0].Calls.Load()
 	opened := make(chan struct{})
 	go func() {
 		defer close(opened)
 		second.open(t, "--databases", "32", "--join", first.addr())
 	}()
-	holds(t, "the second asks", func() bool { return hello[0].stats.calls.Load() > before+1 })
+	talk.Until(t, "the second asks", func() bool { return hello[0].Calls.Load() > before+1 })
 	if _, err := os.Stat(filepath.Join(second.dir, datadir.Members)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node has taken the word of one that is starting: %v", err)
 	}
@@ -55,7 +57,7 @@ func TestFormsWithWrongPassword(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "cannot join: ") || !strings.Contains(err.Error(), "WRONGPASS") {
 			t.Errorf("a start with a wrong password ends with %v", err)
 		}
-	case <-time.After(groupPatience):
+	case <-time.After(talk.Patience):
 		t.Error("a node with a wrong password waits for the others")
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestPlainPort: with tls-cluster, a client without TLS is told the ports that it can use, on each member.
@@ -33,7 +34,7 @@ func TestPlainPort(t *testing.T) {
 		defer func() { n.Close() }()
 	}
 	for _, n := range nodes {
-		holds(t, "plain ports in CLUSTER SLOTS", func() bool {
+		talk.Until(t, "plain ports in CLUSTER SLOTS", func() bool {
 			slots := n.do(t, "CLUSTER SLOTS").String()
 			for i, other := range nodes {
 				if !strings.Contains(slots, "(integer) "+strconv.Itoa(other.port)) || strings.Contains(slots, secure[i]) {

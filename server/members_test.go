@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -15,7 +16,7 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 	asked, other, down := nodes[0], nodes[1], nodes[2]
 	down.Close()
 	id := other.replica.ID()
-	holds(t, "the loss is known, and the other is there", func() bool {
+	talk.Until(t, "the loss is known, and the other is there", func() bool {
 		_, there := asked.group.News(down.replica.ID())
 		_, here := asked.group.News(id)
 		return !there && here
@@ -26,14 +27,14 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 	if m := asked.replica.Membership(); len(m.Voters) != 3 {
 		t.Errorf("%d voters are left, want 3", len(m.Voters))
 	}
-	holds(t, "the one that is down is removed", func() bool { return asked.do(t, "RAFT REMOVE "+down.addr()).String() == "OK" })
+	talk.Until(t, "the one that is down is removed", func() bool { return asked.do(t, "RAFT REMOVE "+down.addr()).String() == "OK" })
 }
 
 // TestNewLeaderExtendsLeases: holders of a lease could not reach a leader while there was none, so the next one gives each lease its full time again.
 func TestNewLeaderExtendsLeases(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	c.want("LEASE GRANT 60000 ID 7", "(integer) 7")
+	c.Want("LEASE GRANT 60000 ID 7", "(integer) 7")
 	n.clock.Observe(n.clock.Estimate() + 50_000) // an outage of 50 s
 	left := func() int64 {
 		defer n.machine.RUnlock()
@@ -64,7 +65,7 @@ func TestLongReadsAskTheGroup(t *testing.T) {
 	if got := asked.do(t, "KEYS *").String(); got != "[]" {
 		t.Fatalf("KEYS in a group that works = %s", got)
 	}
-	c, err := wire.Dial(asked.addr(), groupPatience)
+	c, err := wire.Dial(asked.addr(), talk.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,29 +31,29 @@ func nodeMetrics() []metric {
 	return []metric{
 		{"redoubt_up_seconds", "Time since the process started.", gauge, func(srv *Server) float64 { return srv.clock.Up().Seconds() }},
 		{"redoubt_ready", "1 if this node has started and knows a leader; /readyz asks a quorum as well.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.unready() == "")) }},
-		{"redoubt_connections", "Client connections that are open.", gauge, func(srv *Server) float64 { return float64(srv.clients.len()) }},
-		{"redoubt_connections_total", "Client connections accepted.", counter, func(srv *Server) float64 { return float64(srv.stats.connections.Load()) }},
-		{"redoubt_connections_rejected_total", "Client connections refused, as there were too many.", counter, func(srv *Server) float64 { return float64(srv.stats.rejectedConnections.Load()) }},
-		{"redoubt_connections_evicted_total", "Client connections closed, as all together took more memory than maxmemory-clients.", counter, func(srv *Server) float64 { return float64(srv.stats.evictedClients.Load()) }},
-		{"redoubt_clients_blocked", "Clients that wait in a blocking command.", gauge, func(srv *Server) float64 { return float64(srv.waiters.blocked.Load()) }},
-		{"redoubt_input_bytes_total", "Bytes read from clients.", counter, func(srv *Server) float64 { return float64(srv.stats.inputBytes.Load()) }},
-		{"redoubt_output_bytes_total", "Bytes written to clients.", counter, func(srv *Server) float64 { return float64(srv.stats.outputBytes.Load()) }},
-		{"redoubt_error_replies_total", "Replies that were errors.", counter, func(srv *Server) float64 { return float64(srv.stats.errorReplies.Load()) }},
+		{"redoubt_connections", "Client connections that are open.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Connected) }},
+		{"redoubt_connections_total", "Client connections accepted.", counter, func(srv *Server) float64 { return float64(srv.stats.Connections.Load()) }},
+		{"redoubt_connections_rejected_total", "Client connections refused, as there were too many.", counter, func(srv *Server) float64 { return float64(srv.stats.RejectedConnections.Load()) }},
+		{"redoubt_connections_evicted_total", "Client connections closed, as all together took more memory than maxmemory-clients.", counter, func(srv *Server) float64 { return float64(srv.stats.EvictedClients.Load()) }},
+		{"redoubt_clients_blocked", "Clients that wait in a blocking command.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Blocked) }},
+		{"redoubt_input_bytes_total", "Bytes read from clients.", counter, func(srv *Server) float64 { return float64(srv.stats.InputBytes.Load()) }},
+		{"redoubt_output_bytes_total", "Bytes written to clients.", counter, func(srv *Server) float64 { return float64(srv.stats.OutputBytes.Load()) }},
+		{"redoubt_error_replies_total", "Replies that were errors.", counter, func(srv *Server) float64 { return float64(srv.stats.ErrorReplies.Load()) }},
 		{"redoubt_keys_expired_total", "Keys that ended at their deadline.", counter, func(srv *Server) float64 { return float64(srv.expiredKeys()) }},
 		{"redoubt_keys_evicted_total", "Keys evicted for want of memory.", counter, func(srv *Server) float64 { return float64(srv.evictedKeys()) }},
-		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 { return float64(srv.hub.len(byChannel)) }},
-		{"redoubt_pubsub_patterns", "Patterns with subscribers on this node.", gauge, func(srv *Server) float64 { return float64(srv.hub.len(byPattern)) }},
-		{"redoubt_slowlog_length", "Entries of the slow log.", gauge, func(srv *Server) float64 { return float64(srv.slow.Len()) }},
+		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Channels) }},
+		{"redoubt_pubsub_patterns", "Patterns with subscribers on this node.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Patterns) }},
+		{"redoubt_slowlog_length", "Entries of the slow log.", gauge, func(srv *Server) float64 { return float64(srv.stats.Slow.Len()) }},
 		{"redoubt_batches_applied_total", "Batches applied, of all nodes.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Batches) }},
 		{"redoubt_requests_applied_total", "Requests applied, of all nodes.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Requests) }},
 		{"redoubt_log_bytes_applied_total", "Bytes of log entries applied.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Bytes) }},
 		{"redoubt_handler_panics_total", "Commands rolled back since their code broke.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Panics) }},
 		{"redoubt_log_time_lag_seconds", "How far applied log time is behind this node's estimate.", gauge, func(srv *Server) float64 { return float64(srv.clock.Estimate()-srv.machine.LogTime()) / 1000 }},
 		{"redoubt_alarm_nospace", "1 while growing writes are refused for want of disk space.", gauge, func(srv *Server) float64 {
-			return float64(boolNumber(srv.guard.noSpace.Load() || srv.guard.overFull.Load() || srv.guard.mostFull.Load()))
+			return float64(boolNumber(srv.writer.Guard.NoSpace.Load() || srv.writer.Guard.OverFull.Load() || srv.writer.Guard.MostFull.Load()))
 		}},
 		{"redoubt_alarms", "Alarms that are raised, as RAFT ALARM LIST shows them.", gauge, func(srv *Server) float64 { return float64(len(srv.group.Alarms())) }},
-		{"redoubt_alarm_nomemory", "1 while growing writes are refused for want of memory.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.guard.noMemory.Load())) }},
+		{"redoubt_alarm_nomemory", "1 while growing writes are refused for want of memory.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.writer.Guard.NoMemory.Load())) }},
 	}
 }
 
@@ -113,8 +113,8 @@ func (srv *Server) collectRaft(say sayMetric) {
 	if free, err := diskspace.Free(srv.conf.String("dir")); err == nil {
 		say("redoubt_disk_free_bytes", "Free disk space that the server may use.", gauge, float64(free))
 	}
-	counts := srv.batcher.Counts()
-	requests, bytes := srv.batcher.Backlog()
+	counts := srv.writer.Batcher.Counts()
+	requests, bytes := srv.writer.Batcher.Backlog()
 	say("redoubt_commit_seconds", "Moving average of the time from proposal to applied, an fsync and a trip to a quorum among it.", gauge, counts.Commit.Seconds())
 	say("redoubt_batches_proposed_again_total", "Proposals of batches proposed before.", counter, float64(counts.Again))
 	say("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.GivenUp))
@@ -149,18 +149,17 @@ func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 	failed := prometheus.NewDesc("redoubt_commands_failed_total", "Commands that ended in an error.", labels, nil)
 	rejected := prometheus.NewDesc("redoubt_commands_rejected_total", "Commands refused before they were run.", labels, nil)
 	latency := prometheus.NewDesc("redoubt_command_latency_seconds", "Run time, while latency-tracking is on.", labels, nil)
-	for _, e := range srv.sortedEntries() {
-		st := e.stats
-		n, bad, no := st.calls.Load(), st.failed.Load(), st.rejected.Load()
+	for _, st := range srv.stats.ByCommand {
+		n, bad, no := st.Calls.Load(), st.Failed.Load(), st.Rejected.Load()
 		if n+bad+no == 0 {
 			continue
 		}
-		name := strings.ToValidUTF8(e.name, "_")
+		name := strings.ToValidUTF8(st.Name, "_")
 		to <- prometheus.MustNewConstMetric(calls, counter, float64(n), name)
-		to <- prometheus.MustNewConstMetric(seconds, counter, float64(st.nanos.Load())/1e9, name)
+		to <- prometheus.MustNewConstMetric(seconds, counter, float64(st.Nanos.Load())/1e9, name)
 		to <- prometheus.MustNewConstMetric(failed, counter, float64(bad), name)
 		to <- prometheus.MustNewConstMetric(rejected, counter, float64(no), name)
-		if d, ok := st.latency.Read(); ok {
+		if d, ok := st.Latency.Read(); ok {
 			to <- prometheus.MustNewConstHistogram(latency, d.Total, float64(d.Nanos)/1e9, d.Bounds(), name)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // member answers RAFT HELLO once it has something to say, and nothing else.
@@ -74,7 +75,7 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	was, moved := net.JoinHostPort("127.0.0.1", strconv.Itoa(nobody)), "127.0.0.1:1"
-	if got := n.dial(t).do("RAFT ADD " + members.FormatID(id) + " " + was + " " + was); got != "OK" {
+	if got := n.dial(t).Say("RAFT ADD " + members.FormatID(id) + " " + was + " " + was); got != "OK" {
 		t.Fatal(got)
 	}
 	own := n.replica.Cluster()
@@ -89,7 +90,7 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 	}
 	other.says.Store(&members.Hello{State: "member", You: "voter", Cluster: own, Node: id,
 		Members: []members.Member{{Member: sm.Member{Node: id, Raft: moved, Client: other.addr}}}})
-	waitFor(t, "the new address", func() bool { return n.replica.Address(id) == moved })
+	talk.Until(t, "the new address", func() bool { return n.replica.Address(id) == moved })
 
 	if err := n.place(id, was, was); err != nil {
 		t.Fatal(err)
@@ -101,7 +102,7 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 
 // place puts the addresses of a node into the log.
 func (n *testNode) place(node uint64, raft, client string) error {
-	return n.await(0, []byte(" MEMBER"), strconv.AppendUint(nil, node, 10), []byte(raft), []byte(client), []byte("x"))
+	return n.writer.Await(0, []byte(" MEMBER"), strconv.AppendUint(nil, node, 10), []byte(raft), []byte(client), []byte("x"))
 }
 
 // TestMemberAtAnOldAddress: where the log still names a node that was removed, its address is that of the member that has it now.

@@ -15,8 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"github.com/redoubt-db/redoubt/server/internal/console"
 	"golang.org/x/net/netutil"
+
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/server/internal/console"
 )
 
 // Limits of the port for probes and metrics.
@@ -57,7 +60,7 @@ func startProbes(srv *Server) (*probes, error) {
 		Handler: mux, ReadHeaderTimeout: probeHeaderMax, WriteTimeout: probeReplyMax, IdleTimeout: probeIdleMax,
 		ErrorLog: slog.NewLogLogger(srv.log.Handler(), slog.LevelDebug),
 	}}
-	_, err := listenAt(srv.conf.View(), port, func(l net.Listener, _ string) {
+	_, err := members.ListenAt(srv.conf.View(), port, func(l net.Listener, _ string) {
 		p.listeners = append(p.listeners, netutil.LimitListener(l, probeConnsMax))
 		srv.log.Info("The web console is served", "address", "http://"+l.Addr().String()+console.Path)
 	})
@@ -169,7 +172,7 @@ func (srv *Server) unreadable(ctx context.Context) string {
 	select {
 	case err := <-done:
 		if err != nil {
-			return oneLine(err.Error())
+			return words.OneLine(err.Error())
 		}
 		return ""
 	case <-ctx.Done():

@@ -37,12 +37,12 @@ func TestImportOfAppendOnlyFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := startNode(t, "--dir", dir, "--appendonly", "yes").wire(t)
-	w.send("GET", "a")
-	w.want("$ 2")
-	w.send("SELECT", "3")
-	w.want("+ OK")
-	w.send("LLEN", "list")
-	w.want(": 3")
+	w.Send("GET", "a")
+	w.Want("$ 2")
+	w.Send("SELECT", "3")
+	w.Want("+ OK")
+	w.Send("LLEN", "list")
+	w.Want(": 3")
 	if _, err := os.Stat(filepath.Join(dir, datadir.Importing)); err == nil {
 		t.Error("the directory is still marked, so the next start would remove what clients write")
 	}
@@ -71,12 +71,12 @@ func TestImportKeepsTheTimed(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := startNode(t, "--dir", dir, "--appendonly", "yes").wire(t)
-	c.send("EXISTS", "kept", "ended", "over")
-	c.want(": 1")
-	c.send("HLEN", "h")
-	c.want(": 2")
-	c.send("SET", "new", "1")
-	c.want("+ OK")
+	c.Send("EXISTS", "kept", "ended", "over")
+	c.Want(": 1")
+	c.Send("HLEN", "h")
+	c.Want(": 2")
+	c.Send("SET", "new", "1")
+	c.Want("+ OK")
 }
 
 // TestImportIsForNewNodes: a program may name the same file at each start of its node. What was written since the first one stays.
@@ -99,10 +99,10 @@ func TestImportIsForNewNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := (&testNode{srv, net.JoinHostPort("127.0.0.1", strconv.Itoa(port))}).wire(t)
-		w.send("GET", "a")
-		w.want(want)
-		w.send("SET", "a", "new")
-		w.want("+ OK")
+		w.Send("GET", "a")
+		w.Want(want)
+		w.Send("SET", "a", "new")
+		w.Want("+ OK")
 		if err := srv.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -147,9 +147,9 @@ func TestInterruptedImportBeginsAnew(t *testing.T) {
 func TestSaveWritesDump(t *testing.T) {
 	dir := t.TempDir()
 	c := startNode(t, "--dir", dir).dial(t)
-	c.want("SET a 1", "OK")
-	c.want("RPUSH l x y", "(integer) 2")
-	c.want("SAVE", "OK")
+	c.Want("SET a 1", "OK")
+	c.Want("RPUSH l x y", "(integer) 2")
+	c.Want("SAVE", "OK")
 	text, err := os.ReadFile(filepath.Join(dir, "dump.rdb"))
 	if err != nil {
 		t.Fatal(err)
@@ -159,8 +159,8 @@ func TestSaveWritesDump(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := startNode(t, "--dir", other).wire(t)
-	w.send("GET", "a")
-	w.want("$ 1")
-	w.send("LINDEX", "l", "1")
-	w.want("$ y")
+	w.Send("GET", "a")
+	w.Want("$ 1")
+	w.Send("LINDEX", "l", "1")
+	w.Want("$ y")
 }

@@ -3,15 +3,17 @@ package server
 import (
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestScriptLog: the text of a script stays one line of the log, and is not taken for the server's.
 func TestScriptLog(t *testing.T) {
-	var log lockedBuffer
+	var log talk.Log
 	n := startNodeLogging(t, &log)
 	c := n.dial(t)
-	c.do(`EVAL "redis.log(redis.LOG_WARNING, 'one\\nlevel=ERROR msg=two\\27[31m') redis.log(redis.LOG_DEBUG, 'unseen')" 0`)
-	c.do(`EVAL_RO "redis.log(redis.LOG_NOTICE, ARGV[1])" 0 three`)
+	c.Say(`EVAL "redis.log(redis.LOG_WARNING, 'one\\nlevel=ERROR msg=two\\27[31m') redis.log(redis.LOG_DEBUG, 'unseen')" 0`)
+	c.Say(`EVAL_RO "redis.log(redis.LOG_NOTICE, ARGV[1])" 0 three`)
 	for _, want := range []string{`level=WARN msg=redis.log text="one\nlevel=ERROR msg=two\x1b[31m"` + "\n", "level=INFO msg=redis.log text=three\n"} {
 		if strings.Count(log.String(), want) != 1 {
 			t.Errorf("no line %q in\n%s", want, log.String())

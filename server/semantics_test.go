@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -68,7 +69,7 @@ func openThreeAs(t *testing.T, knows uint64) (nodes []*groupNode) {
 		}
 		t.Cleanup(func() { n.Close() })
 	}
-	holds(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
+	talk.Until(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
 	return nodes
 }
 
@@ -79,7 +80,7 @@ func equal(t *testing.T, nodes []*groupNode) {
 	rev := nodes[0].revision()
 	hashes := map[string]bool{}
 	for _, n := range nodes {
-		holds(t, "the nodes come to the same revision", func() bool { return n.revision() >= rev })
+		talk.Until(t, "the nodes come to the same revision", func() bool { return n.revision() >= rev })
 		content, err := n.machine.Content(rev, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -109,11 +110,11 @@ func meaners(t *testing.T, nodes []*groupNode) (stop func()) {
 				default:
 				}
 				if c == nil {
-					if c, _ = wire.Dial(n.addr(), groupPatience); c == nil {
+					if c, _ = wire.Dial(n.addr(), talk.Patience); c == nil {
 						continue
 					}
 				}
-				c.Deadline(time.Now().Add(groupPatience))
+				c.Deadline(time.Now().Add(talk.Patience))
 				if _, err := c.Do("MEAN", "k"+strconv.Itoa(i)+"-"+strconv.Itoa(k%50)); err != nil {
 					c.Close()
 					c = nil
@@ -157,7 +158,7 @@ func TestSemanticsRiseTogether(t *testing.T) {
 			break
 		}
 		leader := leading(t, nodes)
-		holds(t, "the leader hears what the new program knows", func() bool {
+		talk.Until(t, "the leader hears what the new program knows", func() bool {
 			h, ok := leader.group.News(n.replica.ID())
 			return leader == n || ok && h.Semantics == 2
 		})
@@ -171,7 +172,7 @@ func TestSemanticsRiseTogether(t *testing.T) {
 		}
 		equal(t, nodes)
 	}
-	holds(t, "the version rises", func() bool {
+	talk.Until(t, "the version rises", func() bool {
 		for _, n := range nodes {
 			if n.machine.Semantics() != 2 {
 				return false

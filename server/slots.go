@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 // With cluster-enabled, clients see the group as a Redis Cluster of one shard: the leader is the master of all slots, and the other nodes are its
@@ -25,9 +27,9 @@ var (
 
 // inCluster returns a handler that runs f if cluster-enabled is set. Otherwise the handler returns exactly the error of a Redis without cluster mode:
 // some clients recognize it by its text, and then go on with a single connection.
-func inCluster(f run) run {
-	return func(s *session, args [][]byte) resp.Value {
-		if !s.srv.showsCluster() {
+func (srv *Server) inCluster(f run) run {
+	return func(s *clients.Session, args [][]byte) resp.Value {
+		if !srv.showsCluster() {
 			return errNoSlots
 		}
 		return f(s, args)
@@ -61,16 +63,16 @@ type shardNode struct {
 // clusterID returns a node's id with the 40 digits of Redis Cluster. The digits that differ between nodes come first, since redis-cli shows only the first eight.
 func clusterID(node uint64) string { return fmt.Sprintf("%016x%024x", node, 0) }
 
-// shard returns the members, with the ports that client can reach: the master first, and members that do not answer last. While no leader is known, the first voter
+// shard returns the members, with the ports that a client with or without TLS can reach: the master first, and members that do not answer last. While no leader is known, the first voter
 // that answers is shown as the master. So clients find a master that runs, and all nodes name the same one.
-func (srv *Server) shard(client transport) []shardNode {
+func (srv *Server) shard(secure bool) []shardNode {
 	leader := srv.replica.Leader()
 	all := srv.group.Members() // sorted by id
 	list := make([]shardNode, 0, len(all))
 	for _, m := range all {
 		n := shardNode{id: clusterID(m.Node), self: m.Node == srv.replica.ID(), applied: srv.replica.Applied()}
 		n.host, n.port = splitAddress(m.Client)
-		n.port = srv.clientPort(m.Node, n.port, client)
+		n.port = srv.clientPort(m.Node, n.port, secure)
 		_, n.bus = splitAddress(m.Raft)
 		leads := leader.Known && leader.ID == m.Node
 		n.up = n.self || leads
@@ -101,9 +103,9 @@ func (srv *Server) shard(client transport) []shardNode {
 }
 
 // clusterSlots runs CLUSTER SLOTS. It leaves out members that do not answer, as Redis does, since clients send reads to all nodes in the reply.
-func clusterSlots(s *session, _ [][]byte) resp.Value {
+func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
 	shard := []resp.Value{resp.Int(0), resp.Int(slotCount - 1)}
-	for _, n := range s.srv.shard(s.conn) {
+	for _, n := range srv.shard(s.Peer().TLS) {
 		if n.up {
 			shard = append(shard, resp.Array(resp.BulkString(n.host), resp.Int(int64(n.port)), resp.BulkString(n.id), resp.Map()))
 		}
@@ -114,14 +116,14 @@ func clusterSlots(s *session, _ [][]byte) resp.Value {
 	return resp.Array(resp.Array(shard...))
 }
 
-func clusterShards(s *session, _ [][]byte) resp.Value {
+func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 	text := resp.BulkString
 	port := "port"
-	if s.srv.conf.Bool("tls-cluster") && s.conn.Kind() == overTLS {
+	if srv.conf.Bool("tls-cluster") && s.Peer().TLS {
 		port = "tls-port"
 	}
 	var nodes []resp.Value
-	for _, n := range s.srv.shard(s.conn) {
+	for _, n := range srv.shard(s.Peer().TLS) {
 		role, health := "replica", "online"
 		if n.master {
 			role = "master"
@@ -155,21 +157,21 @@ func (n *shardNode) line(master string, term uint64) string {
 	return fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s%s", n.id, n.host, n.port, n.bus, flags, of, n.heard, term, link, slots)
 }
 
-func clusterNodes(s *session, _ [][]byte) resp.Value {
+func (srv *Server) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {
 	var text bytes.Buffer
-	list, term := s.srv.shard(s.conn), s.srv.replica.Leader().Term
+	list, term := srv.shard(s.Peer().TLS), srv.replica.Leader().Term
 	for _, n := range list {
 		text.WriteString(n.line(list[0].id, term) + "\n")
 	}
 	return resp.Verbatim(text.String())
 }
 
-func clusterReplicas(s *session, args [][]byte) resp.Value {
-	list, term := s.srv.shard(s.conn), s.srv.replica.Leader().Term
+func (srv *Server) clusterReplicas(s *clients.Session, args [][]byte) resp.Value {
+	list, term := srv.shard(s.Peer().TLS), srv.replica.Leader().Term
 	i := slices.IndexFunc(list, func(n shardNode) bool { return n.id == string(args[2]) })
 	switch {
 	case i < 0:
-		return resp.Error("ERR Unknown node " + oneLine(string(args[2])))
+		return resp.Error("ERR Unknown node " + words.OneLine(string(args[2])))
 	case i > 0:
 		return resp.Error("ERR The specified node is not a master")
 	}
@@ -180,7 +182,9 @@ func clusterReplicas(s *session, args [][]byte) resp.Value {
 	return resp.Array(lines...)
 }
 
-func clusterKeySlot(_ *session, args [][]byte) resp.Value { return resp.Int(int64(keySlot(args[2]))) }
+func clusterKeySlot(_ *clients.Session, args [][]byte) resp.Value {
+	return resp.Int(int64(keySlot(args[2])))
+}
 
 // keySlot returns the slot of a key, as Redis Cluster computes it: CRC16 modulo slotCount. If there is text between the first { and the next }, only that is hashed.
 func keySlot(key []byte) uint16 {

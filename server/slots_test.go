@@ -9,24 +9,25 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestClusterOfOne: with cluster-enabled a node alone is a cluster of one node, and takes more than Redis' would.
 func TestClusterOfOne(t *testing.T) {
 	n := startNode(t, "--cluster-enabled", "yes")
 	c := n.dial(t)
-	c.contains("INFO server", "redis_mode:cluster")
-	c.contains("INFO cluster", "cluster_enabled:1")
-	c.contains("CLUSTER INFO", "cluster_state:ok", "cluster_slots_ok:16384", "cluster_known_nodes:1", "cluster_size:1")
-	c.contains("HELLO", `"cluster"`, `"master"`)
-	c.contains("CLUSTER SLOTS", "(integer) 16383", strings.Trim(c.do("CLUSTER MYID"), `"`))
+	c.Contains("INFO server", "redis_mode:cluster")
+	c.Contains("INFO cluster", "cluster_enabled:1")
+	c.Contains("CLUSTER INFO", "cluster_state:ok", "cluster_slots_ok:16384", "cluster_known_nodes:1", "cluster_size:1")
+	c.Contains("HELLO", `"cluster"`, `"master"`)
+	c.Contains("CLUSTER SLOTS", "(integer) 16383", strings.Trim(c.Say("CLUSTER MYID"), `"`))
 	for _, line := range []string{"CLUSTER ADDSLOTS 1", "CLUSTER FAILOVER", "CLUSTER MEET 127.0.0.1 7000", "CLUSTER RESET", "CLUSTER SETSLOT 1 STABLE"} {
-		c.contains(line, "(error) ERR", "RAFT ADD, RAFT REMOVE and RAFT TRANSFER")
+		c.Contains(line, "(error) ERR", "RAFT ADD, RAFT REMOVE and RAFT TRANSFER")
 	}
-	c.contains("CLUSTER GETKEYSINSLOT 1 1", "(error) ERR keys are not kept by slots")
-	c.want("MSET a 1 b 2", "OK")
-	c.want("MGET a b", "1) \"1\"\n2) \"2\"")
-	c.want("SELECT 1", "OK")
+	c.Contains("CLUSTER GETKEYSINSLOT 1 1", "(error) ERR keys are not kept by slots")
+	c.Want("MSET a 1 b 2", "OK")
+	c.Want("MGET a b", "1) \"1\"\n2) \"2\"")
+	c.Want("SELECT 1", "OK")
 }
 
 // asRedisCluster are answered as by a Redis Cluster of one node, but for ids, ports, epochs and offsets.
@@ -45,7 +46,7 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	redis, err := process.Start("redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1", port, t.TempDir(), groupPatience)
+	redis, err := process.Start("redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1", port, t.TempDir(), talk.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,10 +56,10 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	real, ours := &testClient{t, conn}, startNode(t, "--cluster-enabled", "yes").dial(t)
-	real.want("CLUSTER ADDSLOTSRANGE 0 16383", "OK")
-	for start := time.Now(); !strings.Contains(real.do("CLUSTER INFO"), "cluster_state:ok") && time.Since(start) < groupPatience; {
-		real.do("PING")
+	real, ours := &testClient{&talk.Client{T: t, Executor: conn}}, startNode(t, "--cluster-enabled", "yes").dial(t)
+	real.Want("CLUSTER ADDSLOTSRANGE 0 16383", "OK")
+	for start := time.Now(); !strings.Contains(real.Say("CLUSTER INFO"), "cluster_state:ok") && time.Since(start) < talk.Patience; {
+		real.Say("PING")
 	}
 	own := regexp.MustCompile(`[0-9a-f]{40}|_epoch:\d+|:\d+@\d+|0 0 \d+ connected|("port"|"127.0.0.1"|"replication-offset")(=>|\s|\d+[)#])*\(integer\) \d+`)
 	for _, proto := range []int{2, 3} {
@@ -69,7 +70,7 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 		}
 		for _, line := range asRedisCluster {
 			ask := func(c *testClient) string {
-				return own.ReplaceAllString(c.do(strings.ReplaceAll(line, "{id}", strings.Trim(c.do("CLUSTER MYID"), `"`))), "$1")
+				return own.ReplaceAllString(c.Say(strings.ReplaceAll(line, "{id}", strings.Trim(c.Say("CLUSTER MYID"), `"`))), "$1")
 			}
 			if want, got := ask(real), ask(ours); got != want {
 				t.Errorf("RESP%d %s = %s, want %s", proto, line, got, want)

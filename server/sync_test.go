@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,29 +20,9 @@ import (
 
 	"github.com/redoubt-db/redoubt/rdb"
 	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
-
-// TestSignsOfLifeEnd before the file begins, which one of them would spoil: their end waits for one that is under way.
-func TestSignsOfLifeEnd(t *testing.T) {
-	begun, goOn := make(chan struct{}, 1), make(chan struct{})
-	var ended atomic.Bool
-	end := repeat(time.Microsecond, func() {
-		select {
-		case begun <- struct{}{}:
-			<-goOn
-			runtime.Gosched()
-			ended.Store(true)
-		default:
-		}
-	})
-	<-begun
-	close(goOn)
-	end()
-	if !ended.Load() {
-		t.Error("a sign of life comes behind the end")
-	}
-}
 
 // askCopy sends lines, of which the last one asks for a copy, and reads up to the file: the replies before it, and its length.
 func askCopy(t *testing.T, addr string, lines ...string) (client net.Conn, in *bufio.Reader, replies []string, size int) {
@@ -278,7 +257,7 @@ func TestCopyIsOfOneRevision(t *testing.T) {
 	for range 5 {
 		before := moved.Load()
 		file := copyOf(t, n.addr, "SYNC")
-		holds(t, "money moves", func() bool { return moved.Load() > before })
+		talk.Until(t, "money moves", func() bool { return moved.Load() > before })
 		money, booked := 0, 0
 		if err := rdb.ReadFile(bytes.NewReader(file), rdb.Visitor{Key: func(k rdb.Key) error {
 			amount, _ := strconv.Atoi(string(k.Value.String))
@@ -301,8 +280,8 @@ func TestCopyIsOfOneRevision(t *testing.T) {
 func TestCopyOfFieldDeadlines(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	c.want("HSET h f v g w", "(integer) 2")
-	c.do("HPEXPIREAT h 4000000000000 FIELDS 1 f")
+	c.Want("HSET h f v g w", "(integer) 2")
+	c.Say("HPEXPIREAT h 4000000000000 FIELDS 1 f")
 	file := copyOf(t, n.addr, "REPLCONF rdb-only 1", "SYNC")
 	lines, _ := fileLines(t, file)
 	if !bytes.HasPrefix(file, []byte("REDIS0012")) || len(lines) != 1 || !strings.Contains(lines[0], "4000000000000") {
@@ -325,17 +304,17 @@ func TestSlowCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	before := n.clientMemory.bytes()
+	before := n.clients.Count().Bytes
 	_, in, _, size := askCopy(t, n.addr, "REPLCONF rdb-only 1", "SYNC")
 	if size < 10<<20 {
 		t.Fatalf("the file has %d bytes only", size)
 	}
-	c.contains("CLIENT LIST TYPE replica", "flags=S")
-	c.contains("INFO stats", "sync_full:1\r\n")
+	c.Contains("CLIENT LIST TYPE replica", "flags=S")
+	c.Contains("INFO stats", "sync_full:1\r\n")
 	if held := n.exports.held(); held != 0 {
 		t.Errorf("revision %d is held for it", held)
 	}
-	if took := n.clientMemory.bytes() - before; took > 2*exportPiece {
+	if took := n.clients.Count().Bytes - before; took > 512<<10 { // two pieces
 		t.Errorf("it takes %d bytes", took)
 	}
 	if read, err := io.Copy(io.Discard, in); err != nil || read != int64(size) {
@@ -343,7 +322,7 @@ func TestSlowCopy(t *testing.T) {
 	}
 	client, _, _, _ := askCopy(t, n.addr, "SYNC")
 	client.Close()
-	holds(t, "no copy is being made or sent", func() bool {
+	talk.Until(t, "no copy is being made or sent", func() bool {
 		n.exports.mu.Lock()
 		defer n.exports.mu.Unlock()
 		return len(n.exports.list) == 0
@@ -358,7 +337,7 @@ func TestSlowCopy(t *testing.T) {
 func TestCopyForNobody(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	c.want("SET a b", "OK")
+	c.Want("SET a b", "OK")
 	store := n.machine.Space().Store
 	store.Lock() // nothing can be read meanwhile
 	unlock := sync.OnceFunc(store.Unlock)
@@ -375,10 +354,10 @@ func TestCopyForNobody(t *testing.T) {
 		}
 		return x
 	}
-	holds(t, "a copy is being made", func() bool { return running() != nil })
+	talk.Until(t, "a copy is being made", func() bool { return running() != nil })
 	x := running()
 	client.Close()
-	holds(t, "it is to stop", func() bool {
+	talk.Until(t, "it is to stop", func() bool {
 		select {
 		case <-x.stop:
 			return true
@@ -387,11 +366,11 @@ func TestCopyForNobody(t *testing.T) {
 		}
 	})
 	unlock()
-	holds(t, "none is being made", func() bool { return running() == nil })
-	if made := n.stats.copies.Load(); made != 1 {
+	talk.Until(t, "none is being made", func() bool { return running() == nil })
+	if made := n.stats.Copies.Load(); made != 1 {
 		t.Errorf("%d copies were asked for", made)
 	}
-	c.want("GET a", `"b"`)
+	c.Want("GET a", `"b"`)
 }
 
 // TestCopyHoldsHistory: while a file is made the leader does not let compaction pass its revision, within bounds.
@@ -402,7 +381,7 @@ func TestCopyHoldsHistory(t *testing.T) {
 	c := n.dial(t)
 	write := func(changes int) {
 		for range changes {
-			c.want("SET a b", "OK")
+			c.Want("SET a b", "OK")
 		}
 	}
 	compacted := func() uint64 {
@@ -411,13 +390,13 @@ func TestCopyHoldsHistory(t *testing.T) {
 		return n.machine.Space().Store.Compacted()
 	}
 	write(10)
-	x := &export{}
-	n.exports.mu.Lock()
-	n.exports.list = map[*export]struct{}{x: {}}
-	n.exports.mu.Unlock()
+	x := &export{stop: make(chan struct{})}
+	if err := n.exports.add(x); err != nil {
+		t.Fatal(err)
+	}
 	n.exports.hold(x, 10)
 	write(kept)
-	holds(t, "compaction comes up to it", func() bool { return compacted() >= 9 })
+	talk.Until(t, "compaction comes up to it", func() bool { return compacted() >= 9 })
 	write(kept - 20)
 	n.chores.round()
 	write(1) // behind what retain proposed
@@ -425,9 +404,9 @@ func TestCopyHoldsHistory(t *testing.T) {
 		t.Errorf("compacted %d while a copy is made of 10", got)
 	}
 	write(kept)
-	holds(t, "there is too much history", func() bool { return compacted() > 10 })
+	talk.Until(t, "there is too much history", func() bool { return compacted() > 10 })
 	n.exports.remove(x)
-	holds(t, "nothing is held", func() bool { return compacted() >= 10+2*kept-20 })
+	talk.Until(t, "nothing is held", func() bool { return compacted() >= 10+2*kept-20 })
 }
 
 // TestNobodyFollows: a replica that wants the stream of commands is told that there is none, before it throws away what it has.
@@ -457,7 +436,7 @@ func TestNobodyFollows(t *testing.T) {
 			for j := range words {
 				words[j] = strings.Trim(words[j], "\x00")
 			}
-			client.send(words...)
+			client.Send(words...)
 			if i < len(lines)-1 && words[1] == "ack" {
 				continue
 			}
@@ -479,6 +458,8 @@ func TestNobodyFollows(t *testing.T) {
 		t.Errorf("PSYNC is answered by %q", replies)
 	}
 	c := n.dial(t)
-	c.want("MULTI", "OK")
-	c.want("SYNC", "(error) ERR Command not allowed inside a transaction")
+	c.Want("MULTI", "OK")
+	c.Want("SYNC", "(error) ERR Command not allowed inside a transaction")
 }
+
+const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and redis-cli --rdb gets a copy of the data"

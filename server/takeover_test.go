@@ -11,12 +11,12 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 const (
-	groupPatience = time.Minute     // until something hangs; a busy machine takes its time
-	offMax        = 5 * time.Second // TIME has whole seconds, and a machine may be busy
+	offMax = 5 * time.Second // TIME has whole seconds, and a machine may be busy
 )
 
 // groupNode is a member of a group in this process, with a wall clock of its own.
@@ -57,26 +57,14 @@ func (n *groupNode) open(t *testing.T, options ...string) {
 
 func (n *groupNode) do(t *testing.T, line string) wire.Reply {
 	t.Helper()
-	c, err := wire.Dial(n.addr(), groupPatience)
+	c, err := wire.Dial(n.addr(), talk.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.Deadline(time.Now().Add(groupPatience))
+	c.Deadline(time.Now().Add(talk.Patience))
 	r, _ := c.Do(strings.Fields(line)...)
 	return r
-}
-
-// holds polls, as what nodes learn of each other has no moment to be waited for.
-func holds(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(groupPatience); !is(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatal(what + ": never")
-		}
-	}
 }
 
 // openAll opens nodes that need each other, at once. When one fails, the others would wait for it for ever.
@@ -89,7 +77,7 @@ func openAll(t *testing.T, nodes []*groupNode) {
 			done <- struct{}{}
 		}()
 	}
-	late := time.After(groupPatience)
+	late := time.After(talk.Patience)
 	for range nodes {
 		select {
 		case <-done:
@@ -129,7 +117,7 @@ func formGroup(t *testing.T, wrong ...time.Duration) (nodes []*groupNode, closeA
 			t.FailNow()
 		}
 	}
-	holds(t, "all vote", func() bool { return len(nodes[0].replica.Membership().Voters) == len(nodes) })
+	talk.Until(t, "all vote", func() bool { return len(nodes[0].replica.Membership().Voters) == len(nodes) })
 	return nodes, closeAll
 }
 
@@ -142,7 +130,7 @@ func TestClocksApart(t *testing.T) {
 	nodes[0].do(t, "SET k v PX 60000")
 	lead := func() {
 		t.Helper()
-		holds(t, "the fast one leads", func() bool {
+		talk.Until(t, "the fast one leads", func() bool {
 			nodes[2].do(t, "RAFT TRANSFER "+fast.addr())
 			return fast.leads() && fast.chores.tookTerm.Load() == fast.replica.Leader().Term
 		})
@@ -169,7 +157,7 @@ func TestEstimatesStayTogether(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, time.Hour, -time.Hour)
 	var leader, follower *groupNode
-	holds(t, "a leader that others hear", func() bool {
+	talk.Until(t, "a leader that others hear", func() bool {
 		for _, n := range nodes {
 			switch {
 			case n.leads():

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestGroupSettings: what one member is told of memory and of Raft's timing holds for all, also for one that joins or starts again.
@@ -23,7 +24,7 @@ func TestGroupSettings(t *testing.T) {
 		view := n.conf.View()
 		return view.Bytes("maxmemory") == 100<<20 && view.String("maxmemory-policy") == "allkeys-lru" && view.Int("heartbeat-interval") == 60 && view.Int("election-timeout") == 700
 	}
-	holds(t, "the other has it too", func() bool { return has(nodes[0]) })
+	talk.Until(t, "the other has it too", func() bool { return has(nodes[0]) })
 	late := newGroupNode(t)
 	late.open(t, "--join", nodes[0].addr(), "--maxmemory", "1mb", "--maxmemory-policy", "volatile-ttl")
 	t.Cleanup(func() { late.Close() })
@@ -33,7 +34,7 @@ func TestGroupSettings(t *testing.T) {
 	if late.group.Origin.Timing != want {
 		t.Errorf("Raft of one that joins was started with %v, want %v", late.group.Origin.Timing, want)
 	}
-	holds(t, "the file of the first", func() bool {
+	talk.Until(t, "the file of the first", func() bool {
 		text, err := os.ReadFile(filepath.Join(nodes[0].dir, datadir.Members))
 		return err == nil && strings.Contains(string(text), "timing 60 700\n")
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // memberOptions makes the files of a member at 127.0.0.1, and the options that name them.
@@ -86,13 +87,13 @@ func TestMembersOverTLS(t *testing.T) {
 // serveOverTLS has a group of three vote, and each of them serve a client with a certificate.
 func serveOverTLS(t *testing.T, ours *members.Group, nodes []*groupNode) {
 	t.Helper()
-	holds(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
+	talk.Until(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
 	for i, line := range []string{"SET k v", "GET k", "GET k"} {
 		c, err := ours.Dial(t.Context(), nodes[i].addr())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r, err := c.Do(groupPatience, strings.Fields(line)...); err != nil || r.Text != []string{"OK", "v", "v"}[i] {
+		if r, err := c.Do(talk.Patience, strings.Fields(line)...); err != nil || r.Text != []string{"OK", "v", "v"}[i] {
 			t.Errorf("node %d: %s = %v, %v", i, line, r, err)
 		}
 		c.Close()
@@ -154,7 +155,7 @@ func TestAllowedNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var log lockedBuffer
+		var log talk.Log
 		n := startNodeLogging(t, &log, append(memberOptions(t, ca), "--tls-port", strconv.Itoa(port), "--tls-cluster-allowed-names", names)...)
 		config, err := tlsconf.Members(nodeWith(t, memberOptions(t, ca)...).Conf.View())
 		if err != nil {
@@ -165,7 +166,7 @@ func TestAllowedNames(t *testing.T) {
 		}
 		const alarm = "\"Alarm CERTIFICATE\" member=127.0.0.1 reason="
 		if !taken {
-			holds(t, "an alarm", func() bool { return strings.Contains(log.String(), alarm) })
+			talk.Until(t, "an alarm", func() bool { return strings.Contains(log.String(), alarm) })
 			if list := n.group.Alarms(); len(list) != 1 || !strings.Contains(list[0].Reason, "none of which tls-cluster-allowed-names has") {
 				t.Errorf("with %s allowed the alarms are %v", names, list)
 			}

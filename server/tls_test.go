@@ -15,6 +15,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -56,7 +57,7 @@ func (n *secureNode) ping(config *tls.Config) (resumed bool, err error) {
 	}
 	defer c.Close()
 	w := wire.New(c)
-	w.Deadline(time.Now().Add(groupPatience))
+	w.Deadline(time.Now().Add(talk.Patience))
 	r, err := w.Do("PING")
 	if err == nil && r.Text != "PONG" {
 		err = fmt.Errorf("PING = %s", r)
@@ -89,33 +90,33 @@ func TestTLSChanges(t *testing.T) {
 		{"tls-protocols TLSv9", "tls-protocols"},
 		{"tls-client-cert-file /none tls-client-key-file /none", "tls-client-cert-file"},
 	} {
-		before := n.do("CONFIG GET tls-*")
-		n.want("CONFIG SET "+c.set, "(error) ERR CONFIG SET failed (possibly related to argument '"+c.culprit+"') - Unable to update TLS configuration. Check server logs.")
-		n.want("CONFIG GET tls-*", before)
+		before := n.Say("CONFIG GET tls-*")
+		n.Want("CONFIG SET "+c.set, "(error) ERR CONFIG SET failed (possibly related to argument '"+c.culprit+"') - Unable to update TLS configuration. Check server logs.")
+		n.Want("CONFIG GET tls-*", before)
 		n.served(t, "after "+c.set, true, as(mine, first.Pool))
 	}
-	if got := n.do("CONFIG GET maxclients"); got != "1) \"maxclients\"\n2) \"10000\"" {
+	if got := n.Say("CONFIG GET maxclients"); got != "1) \"maxclients\"\n2) \"10000\"" {
 		t.Errorf("of a refused CONFIG SET something is in force: %s", got)
 	}
 
 	old := as(mine, first.Pool)
 	old.MaxVersion = tls.VersionTLS12
 	n.served(t, "TLSv1.2", true, old)
-	n.want("CONFIG SET tls-protocols TLSv1.3", "OK")
+	n.Want("CONFIG SET tls-protocols TLSv1.3", "OK")
 	n.served(t, "TLSv1.2 where it is not spoken", false, old)
-	n.want(`CONFIG SET tls-protocols ""`, "OK")
+	n.Want(`CONFIG SET tls-protocols ""`, "OK")
 	n.served(t, "TLSv1.2 again", true, old)
 
 	n.served(t, "nobody", false, as(nil, first.Pool))
-	n.want("CONFIG SET tls-auth-clients optional", "OK")
+	n.Want("CONFIG SET tls-auth-clients optional", "OK")
 	n.served(t, "nobody where certificates are optional", true, as(nil, first.Pool))
 	n.served(t, "a stranger where certificates are optional", false, as(theirs, first.Pool))
-	n.want("CONFIG SET tls-auth-clients yes", "OK")
+	n.Want("CONFIG SET tls-auth-clients yes", "OK")
 	n.served(t, "nobody again", false, as(nil, first.Pool))
 
 	n.id.Renew(t, other, here)
 	n.served(t, "before the new certificate is read", true, as(mine, first.Pool))
-	n.want("CONFIG SET tls-cert-file "+n.id.CertFile, "OK") // the same name
+	n.Want("CONFIG SET tls-cert-file "+n.id.CertFile, "OK") // the same name
 	n.served(t, "who does not trust the new certificate", false, as(mine, first.Pool))
 	n.served(t, "who does", true, as(mine, other.Pool))
 
@@ -126,7 +127,7 @@ func TestTLSChanges(t *testing.T) {
 			t.Errorf("a session was resumed: %v, %v, want %v", resumed, err, want)
 		}
 	}
-	n.want("CONFIG SET tls-ca-cert-file "+other.File, "OK")
+	n.Want("CONFIG SET tls-ca-cert-file "+other.File, "OK")
 	n.served(t, "who is not trusted any more, by an old session", false, again)
 	n.served(t, "who is trusted now", true, as(theirs, other.Pool))
 }
@@ -140,37 +141,10 @@ func TestTLSAddress(t *testing.T) {
 	}
 }
 
-// TestTLSBesideABusyClient: reads and writes go on while there is always something else to do for others.
-func TestTLSBesideABusyClient(t *testing.T) {
-	n := startSecure(t)
-	l := n.loops[len(n.loops)-1]
-	var ended atomic.Bool
-	var again func()
-	again = func() {
-		if !ended.Load() {
-			l.post(again)
-		}
-	}
-	l.post(again)
-	defer ended.Store(true)
-	c, err := tls.Dial("tcp", n.port, as(n.id, n.id.By.Pool))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	w := wire.New(c)
-	w.Deadline(time.Now().Add(groupPatience))
-	for _, command := range []string{"GET", "INCR"} {
-		if _, err := w.Do(command, "a"); err != nil {
-			t.Fatalf("%s: %v", command, err)
-		}
-	}
-}
-
 func TestTLSWithoutPort(t *testing.T) {
 	c := startNode(t).dial(t)
-	c.want("CONFIG SET tls-cert-file /none tls-protocols TLSv9", "OK")
-	c.want("CONFIG GET tls-protocols", "1) \"tls-protocols\"\n2) \"TLSv9\"")
+	c.Want("CONFIG SET tls-cert-file /none tls-protocols TLSv9", "OK")
+	c.Want("CONFIG GET tls-protocols", "1) \"tls-protocols\"\n2) \"TLSv9\"")
 }
 
 // TestTLSRotation replaces authority and certificates a few times under clients: neither connected clients notice, nor those that connect meanwhile.
@@ -178,7 +152,7 @@ func TestTLSRotation(t *testing.T) {
 	t.Parallel()
 	const rounds, clients = 4, 3
 	n := startSecure(t)
-	n.want("SET k v", "OK")
+	n.Want("SET k v", "OK")
 	var now atomic.Pointer[tls.Config] // what clients that connect go by
 	now.Store(as(n.id.By.Issue(t, here), n.id.By.Pool))
 	ended := make(chan struct{})
@@ -192,14 +166,14 @@ func TestTLSRotation(t *testing.T) {
 		t.Helper()
 		for i := range done {
 			before := done[i].Load()
-			holds(t, "a client connects", func() bool { return done[i].Load() >= before+2 || t.Failed() })
+			talk.Until(t, "a client connects", func() bool { return done[i].Load() >= before+2 || t.Failed() })
 		}
 	}
 	bundle := filepath.Join(t.TempDir(), "both.pem")
 	for range rounds {
 		last, next := n.id.By, certs.NewAuthority(t)
 		joinFiles(t, bundle, last.File, next.File)
-		n.want("CONFIG SET tls-ca-cert-file "+bundle, "OK")
+		n.Want("CONFIG SET tls-ca-cert-file "+bundle, "OK")
 		both := x509.NewCertPool()
 		if pem, err := os.ReadFile(bundle); err != nil || !both.AppendCertsFromPEM(pem) {
 			t.Fatal(err)
@@ -207,9 +181,9 @@ func TestTLSRotation(t *testing.T) {
 		now.Store(as(next.Issue(t, here), both))
 		n.id.Renew(t, next, here)
 		settle()
-		n.want("CONFIG SET tls-cert-file "+n.id.CertFile+" tls-key-file "+n.id.KeyFile, "OK")
+		n.Want("CONFIG SET tls-cert-file "+n.id.CertFile+" tls-key-file "+n.id.KeyFile, "OK")
 		settle()
-		n.want("CONFIG SET tls-ca-cert-file "+next.File, "OK")
+		n.Want("CONFIG SET tls-ca-cert-file "+next.File, "OK")
 		n.served(t, "who was trusted before", false, as(last.Issue(t, here), next.Pool))
 	}
 	close(ended)
@@ -231,7 +205,7 @@ func (n *secureNode) stayAndReturn(t *testing.T, by *atomic.Pointer[tls.Config],
 			return
 		default:
 		}
-		stays.Deadline(time.Now().Add(groupPatience))
+		stays.Deadline(time.Now().Add(talk.Patience))
 		if r, err := stays.Do("GET", "k"); err != nil || r.Text != "v" {
 			t.Errorf("who is connected: %v, %v", r, err)
 			return

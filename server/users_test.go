@@ -7,18 +7,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // as is a connection to a node, logged in.
 func (n *groupNode) as(t *testing.T, user, password string) *wire.Conn {
 	t.Helper()
-	c, err := wire.Dial(n.addr(), groupPatience)
+	c, err := wire.Dial(n.addr(), talk.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.Deadline(time.Now().Add(groupPatience))
+	c.Deadline(time.Now().Add(talk.Patience))
 	if r, err := c.Do("AUTH", user, password); err != nil {
 		t.Fatalf("AUTH %s: %s, %v", user, r, err)
 	}
@@ -40,7 +41,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	nodes, _ := formGroup(t, 0, 0, 0)
 	admin := nodes[0].as(t, "default", "any")
 	gives(t, admin, "OK", "ACL SETUSER app on >pw ~app:* +@read +@write +eval +eval_ro +@transaction +acl|whoami")
-	holds(t, "a user on all members", func() bool { return nodes[1].users.Find("app") != nil && nodes[2].users.Find("app") != nil })
+	talk.Until(t, "a user on all members", func() bool { return nodes[1].users.Find("app") != nil && nodes[2].users.Find("app") != nil })
 	app := nodes[2].as(t, "app", "pw")
 	gives(t, app, "OK", "SET app:1 x")
 	gives(t, app, "NOPERM", "SET other x")
@@ -56,7 +57,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	gives(t, admin, "OK", "ACL SETUSER root on >secret ~* &* +@all")
 	root := nodes[0].as(t, "root", "secret")
 	gives(t, root, "OK", "ACL SETUSER default off")
-	holds(t, "a key of the members' own", func() bool {
+	talk.Until(t, "a key of the members' own", func() bool {
 		for _, n := range nodes {
 			if n.users.MembersKey() == "" {
 				return false
@@ -67,7 +68,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	nodes[1].Close()
 	nodes[1].open(t)
 	gives(t, nodes[1].as(t, "app", "pw"), "app", "ACL WHOAMI")
-	holds(t, "members that hear each other", func() bool {
+	talk.Until(t, "members that hear each other", func() bool {
 		for _, n := range nodes {
 			for _, other := range nodes {
 				if _, there := n.group.News(other.replica.ID()); other != n && !there {
@@ -79,7 +80,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	})
 
 	gives(t, root, "1", "ACL DELUSER app")
-	holds(t, "the end of its connections", func() bool {
+	talk.Until(t, "the end of its connections", func() bool {
 		_, err := app.Do("PING")
 		return err != nil && !strings.HasPrefix(err.Error(), "NOPERM")
 	})
@@ -96,9 +97,9 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	if got := first.do(t, "CONFIG SET requirepass secret").String(); got != "OK" {
 		t.Fatal(got)
 	}
-	holds(t, "a password on the other member", func() bool { return strings.HasPrefix(second.do(t, "GET a").String(), "(error) NOAUTH") })
+	talk.Until(t, "a password on the other member", func() bool { return strings.HasPrefix(second.do(t, "GET a").String(), "(error) NOAUTH") })
 	gives(t, second.as(t, "default", "secret"), "OK", "CONFIG SET requirepass other")
-	holds(t, "another password on the first", func() bool { return !first.users.Default().Admits([]byte("secret")) })
+	talk.Until(t, "another password on the first", func() bool { return !first.users.Default().Admits([]byte("secret")) })
 	second.Close()
 	second.open(t, "--requirepass", "secret") // of before
 	if !second.users.Default().Admits([]byte("other")) {
@@ -106,7 +107,7 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	}
 	second.Close()
 	second.open(t, "--requirepass", "new")
-	holds(t, "a new password by a start", func() bool { return first.users.Default().Admits([]byte("new")) })
+	talk.Until(t, "a new password by a start", func() bool { return first.users.Default().Admits([]byte("new")) })
 }
 
 // TestUsersOfAFile: the words of a file count once, and changes since outlive a restart with the same file.

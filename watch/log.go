@@ -65,7 +65,7 @@ type Log struct {
 
 	mu      sync.Mutex // of this package's locks, only the ring's may be taken while mu is held
 	started bool
-	places  map[uint64]*place      // by client id
+	places  map[uint64]*bookmark   // by client id
 	waiting map[string][]*Question // by Question.same, because equal questions get the same reply
 }
 
@@ -73,7 +73,7 @@ type Log struct {
 func NewLog(o Options) *Log {
 	return &Log{
 		Options: o, ring: Ring{Room: ringBytes}, came: make(chan struct{}, 1), stop: make(chan struct{}), pace: pace{asked: make(chan struct{}, 1)},
-		places: map[uint64]*place{}, waiting: map[string][]*Question{},
+		places: map[uint64]*bookmark{}, waiting: map[string][]*Question{},
 	}
 }
 

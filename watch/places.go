@@ -7,14 +7,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// place is the position of a client in the log. The client's next call continues there, although the client can only pass the id of the last change that it
+// bookmark is the position of a client in the log. The client's next call continues there, although the client can only pass the id of the last change that it
 // received.
-type place struct {
+type bookmark struct {
 	asked int64 // monotonic time of the client's last question or answer
-	names []placeOfName
+	names []bookmarkOfName
 }
 
-type placeOfName struct {
+type bookmarkOfName struct {
 	name        string
 	said, known mvcc.Revision // as in nameRead
 }
@@ -26,7 +26,7 @@ func (l *Log) enter(q *Question) {
 	defer l.mu.Unlock()
 	p := l.places[q.client.ID()]
 	if p == nil {
-		p = &place{}
+		p = &bookmark{}
 		l.places[q.client.ID()] = p
 		l.following.Store(int32(len(l.places)))
 	}
@@ -83,7 +83,7 @@ func (l *Log) keep(q *Question) {
 	}
 	p.asked = l.Mono()
 	if len(p.names) != len(q.names) {
-		p.names = make([]placeOfName, len(q.names))
+		p.names = make([]bookmarkOfName, len(q.names))
 	}
 	for i := range q.names {
 		v, at := &q.names[i], &p.names[i]

@@ -173,8 +173,8 @@ func (u *Users) ReadFile() ([]*acl.User, error) {
 	return u.Rules().ReadFile(path, string(text))
 }
 
-// Settle hands what this node was given to the group, if all members know of users by now, and the group has not seen it yet.
-func (u *Users) Settle() error {
+// HandOver hands what this node was given to the group, if all members know of users by now, and the group has not seen it yet.
+func (u *Users) HandOver() error {
 	g := u.given.Load()
 	if g == nil || !u.InForce() {
 		return nil

@@ -52,7 +52,7 @@ func (u *Users) Own(user string, key []byte) *Account {
 // MembersKey returns the password of members, or "" while they have none.
 func (u *Users) MembersKey() string { return u.note(MembersUser) }
 
-// Review is called once a second. It settles what could not be settled at the start, when not all members knew of users. If makesKey is set, it also makes the key of the members
+// Review is called once a second. It hands over the users that could not be handed over at the start, when not all members knew of users. If makesKey is set, it also makes the key of the members
 // where there is none. It does so by run, as it blocks.
 func (u *Users) Review(makesKey bool, run func(func())) {
 	makesKey = makesKey && u.MembersKey() == ""
@@ -61,7 +61,7 @@ func (u *Users) Review(makesKey bool, run func(func())) {
 	}
 	run(func() {
 		defer u.reviewing.Store(false)
-		err := u.Settle()
+		err := u.HandOver()
 		if err == nil && makesKey {
 			key := randomKey()
 			err = u.Change(func(now State) ([]keyspace.User, error) {

@@ -7,73 +7,96 @@ import (
 	"testing"
 )
 
-// mayImport is the direction in which knowledge flows: which packages of this project each folder may import, outside of its tests. A new edge is a
-// decision about the design, and needs a line in docs/architecture.md.
-var mayImport = map[string][]string{
-	"acl":        {"internal/glob"},
-	"lease":      {},
-	"rdb":        {},
-	"resp":       {"resp/words"},
-	"conf":       {"internal/glob", "resp/words"},                // CONFIG GET takes patterns
-	"mvcc":       {"mvcc/internal/slab", "mvcc/internal/ranked"}, // its memory
-	"keyspace":   {"mvcc", "lease", "rdb", "keyspace/geo", "internal/glob", "keyspace/internal/origins"},
-	"script":     {"resp", "script/lua", "resp/words"},
-	"script/lua": {"internal/exact"},                                                                           // could be used without the rest
-	"command":    {"keyspace", "script", "script/lua", "acl", "resp", "mvcc", "keyspace/geo", "internal/glob"}, // mvcc for revisions, which are replies and arguments
-	"sm":         {"command", "keyspace", "mvcc", "lease", "resp"},
-	"watch":      {"mvcc", "internal/glob", "keyspace", "command", "resp"},  // followers name keys by patterns, and get replies
-	"replica":    {"replica/internal/raftwire", "replica/internal/raftlog"}, // bytes only
-	"server": {"sm", "replica", "watch", "command", "acl", "conf", "resp", // the table of the design, and for views of its reads:
-		"keyspace", "mvcc", "internal/glob", "internal/datadir",
-		"clients/evloop", "replica/aio", "resp/words",
-		"members/alarm", "fromredis",
-		"clients/unixsocket",
-		"clients/accounts", "internal/client", "members", "server/internal/console", "clients/diagnostics", "server/internal/diskspace", "clients/histogram", "members/sentinel", "clients/interest",
-		"conf/tlsconf", "internal/malloc", "internal/memory"}, // to account for memory, and to give it back
-	"backup": {"sm", "mvcc", "replica", "command", "resp", "internal/datadir", "internal/client"}, // a node without clients
-	"cmd/redoubt": {"server", "conf", "backup", "cmd/redoubt/internal/status", "internal/client", "internal/datadir", "fromredis/redisdir", "internal/malloc", "cmd/redoubt/internal/procs",
-		"cmd/redoubt/internal/descriptors", "cmd/redoubt/internal/pidfile", "cmd/redoubt/internal/logfile", "cmd/redoubt/internal/systemd"},
+// mayImport is the direction in which knowledge flows: which packages of this project each folder may import, outside of its tests. A folder may
+// also import what lies below it. A new edge is a decision about the design, and needs a line in docs/architecture.md.
+var mayImport = map[string]string{
+	"resp":         "",
+	"resp/words":   "",
+	"rdb":          "",
+	"lease":        "",
+	"acl":          "internal/glob",
+	"conf":         "internal/glob resp/words",
+	"conf/tlsconf": "conf",
 
-	"cmd/redoubt/internal/descriptors": {}, // the process and what is around it
-	"cmd/redoubt/internal/logfile":     {},
-	"cmd/redoubt/internal/pidfile":     {},
-	"cmd/redoubt/internal/systemd":     {},
-	"clients/unixsocket":               {},
+	"internal/client":      "resp",
+	"internal/datadir":     "",
+	"internal/diagnostics": "resp",
+	"internal/exact":       "",
+	"internal/glob":        "",
+	"internal/lint":        "",
+	"internal/malloc":      "",
+	"internal/memory":      "internal/malloc",
+	"internal/pool":        "",
 
-	"clients/accounts":             {"acl", "command", "conf", "keyspace"}, // users, without sessions
-	"members/alarm":                {},
-	"replica/aio":                  {}, // files
-	"internal/client":              {"resp"},
-	"members":                      {"conf", "replica", "sm", "command", "keyspace", "mvcc", "resp", "members/alarm", "internal/client", "internal/datadir", "conf/tlsconf"}, // the members, without clients
-	"server/internal/console":      {"internal/client"},
-	"cmd/redoubt/internal/status":  {"internal/client"},
-	"test/corpus":                  {"command", "resp/words", "keyspace", "mvcc", "resp"}, // runs scripts in process, among other ways
-	"internal/datadir":             {},
-	"clients/diagnostics":          {"resp"}, // the figures are a reply
-	"server/internal/diskspace":    {"conf", "internal/datadir"},
-	"clients/histogram":            {},
-	"members/sentinel":             {"keyspace"},                                                                                                                                       // for its messages
-	"internal/exact":               {},                                                                                                                                                 // arithmetic that is alike on every machine
-	"fromredis":                    {"conf", "command", "keyspace", "mvcc", "sm", "members", "internal/datadir", "fromredis/redisdir", "fromredis/internal/redisrepl", "conf/tlsconf"}, // into the log, without clients
-	"keyspace/geo":                 {"internal/exact"},
-	"internal/glob":                {},
-	"clients/interest":             {"mvcc"},
-	"internal/lint":                {},
-	"internal/malloc":              {},
-	"internal/memory":              {"internal/malloc"},
-	"replica/internal/raftwire":    {},
-	"clients/evloop":               {"clients/uring"}, // sockets
-	"conf/tlsconf":                 {"conf"},
-	"clients/uring":                {},
-	"resp/words":                   {},
-	"keyspace/internal/origins":    {},
-	"cmd/redoubt/internal/procs":   {},
-	"mvcc/internal/slab":           {},
-	"mvcc/internal/ranked":         {"mvcc/internal/slab"},
-	"replica/internal/raftlog":     {"replica/aio"}, // Raft's entries, bytes to it; how they get to the disk
-	"fromredis/redisdir":           {"rdb", "resp/words"},
-	"fromredis/internal/redisrepl": {"fromredis/redisdir", "resp"},
-	"test/redistest":               {"script/lua"}, // for tests only
+	"internal/diagnostics/histogram": "",
+
+	// The core.
+	"mvcc":                 "",
+	"mvcc/internal/slab":   "",
+	"mvcc/internal/ranked": "mvcc/internal/slab",
+
+	"keyspace":                  "mvcc lease rdb internal/glob",
+	"keyspace/geo":              "internal/exact",
+	"keyspace/internal/origins": "",
+
+	"script":     "resp resp/words",
+	"script/lua": "internal/exact",
+
+	"command": "keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
+	"sm":      "command keyspace mvcc lease resp",
+
+	// Raft knows entries as bytes only.
+	"replica":                   "",
+	"replica/aio":               "",
+	"replica/internal/raftlog":  "replica/aio",
+	"replica/internal/raftwire": "",
+
+	// The parts of a node that know no connection.
+	"watch":  "command keyspace mvcc resp internal/glob",
+	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
+	"backup": "replica sm command mvcc resp internal/client internal/datadir",
+
+	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
+	"members/alarm":    "",
+	"members/sentinel": "keyspace",
+
+	"fromredis":                    "members sm command keyspace mvcc conf conf/tlsconf internal/datadir",
+	"fromredis/redisdir":           "rdb resp/words",
+	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
+
+	// The connections, which know nothing of package server.
+	"clients": `commit watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+		internal/client internal/diagnostics internal/glob internal/pool`,
+
+	"clients/accounts":            "command keyspace acl conf",
+	"clients/argv":                "resp",
+	"clients/declare":             "command acl resp",
+	"clients/internal/evloop":     "clients/uring",
+	"clients/internal/interest":   "mvcc",
+	"clients/internal/unixsocket": "",
+	"clients/uring":               "",
+
+	// The node and the program.
+	"server": `clients clients/accounts clients/argv clients/declare commit fromredis members members/alarm members/sentinel
+		replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+		internal/client internal/datadir internal/diagnostics internal/glob internal/malloc internal/memory internal/pool`,
+
+	"server/internal/console":   "internal/client",
+	"server/internal/diskspace": "conf internal/datadir",
+
+	"cmd/redoubt": "server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc",
+
+	"cmd/redoubt/internal/descriptors": "",
+	"cmd/redoubt/internal/logfile":     "",
+	"cmd/redoubt/internal/pidfile":     "",
+	"cmd/redoubt/internal/procs":       "",
+	"cmd/redoubt/internal/status":      "internal/client",
+	"cmd/redoubt/internal/systemd":     "",
+
+	// Rigs for the tests of packages.
+	"test/corpus":    "command keyspace mvcc resp resp/words",
+	"test/redistest": "script/lua",
+	"test/talk":      "conf test/corpus test/process test/wire",
 }
 
 // blackBoxes know the server by its command line and its protocol only: what lies in these folders may import the packages named here.
@@ -84,8 +107,8 @@ var blackBoxes = map[string][]string{
 
 // allowed returns what a folder may import.
 func allowed(dir string) (imports []string, known bool) {
-	if imports, known = mayImport[dir]; known {
-		return imports, true
+	if list, known := mayImport[dir]; known {
+		return strings.Fields(list), true
 	}
 	top, _, below := strings.Cut(dir, "/")
 	imports, known = blackBoxes[top]
@@ -107,7 +130,7 @@ func TestImports(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if ours, ok := strings.CutPrefix(name, module); ok && !slices.Contains(imports, ours) {
+			if ours, ok := strings.CutPrefix(name, module); ok && !slices.Contains(imports, ours) && !strings.HasPrefix(ours, s.dir+"/") {
 				t.Errorf("%s: %s may not import %s", s.at(spec), s.dir, ours)
 			}
 		}

@@ -72,7 +72,7 @@ func (s *lateSyncer) Ended(wait bool) (bool, error) {
 // send sends replies when their writes are on the log's disk.
 func (n *node) send() {
 	for reply := range n.unsent {
-		_ = n.replica.Settle() // replies of a dead node do not count
+		_ = n.replica.AwaitSync() // replies of a dead node do not count
 		n.batcher.Synced()
 		reply()
 	}
@@ -82,7 +82,7 @@ func (n *node) send() {
 func (n *node) flushes() {
 	select {
 	case <-n.ready:
-		_ = n.replica.Settle()
+		_ = n.replica.AwaitSync()
 	default:
 	}
 }
@@ -157,7 +157,7 @@ func open(t *testing.T, m *moment, j *journal) *node {
 		Now:       func() int64 { return 1_000_000 + time.Since(n.start).Milliseconds() },
 		Seed:      rand.Uint64,
 		NewLocal:  func() *sm.Local { return &sm.Local{} },
-		Settled:   n.settled,
+		Decided:   n.settled,
 	})
 	n.senders.Go(n.send)
 	close(n.ready)

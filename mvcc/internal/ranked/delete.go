@@ -4,7 +4,7 @@ import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
 // Delete removes the entry at a place; false if there is none.
 func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
-	var at Place
+	var at Spot
 	at.lead(f, *r, major, name)
 	if at.leaf == 0 {
 		return false
@@ -119,7 +119,7 @@ func (f *Forest) shrunk(r *Root, p *path, ref uint32) {
 			f.joinNode(n, slot)
 		}
 	}
-	f.settle(r, p.nodes[0])
+	f.simplify(r, p.nodes[0])
 }
 
 // joinLeaf merges a leaf with the smaller of its neighbours, if both fit one.
@@ -152,9 +152,9 @@ func (f *Forest) joinNode(n *node, slot int) {
 	n.set(slot, nodeKid(left))
 }
 
-// settle simplifies the top of a tree: a single node or leaf takes the place of the node above it. A leaf that is nearly full keeps its node, since
+// simplify lowers the top of a tree: a single node or leaf takes the place of the node above it. A leaf that is nearly full keeps its node, since
 // the next entry would need it again.
-func (f *Forest) settle(r *Root, top *node) {
+func (f *Forest) simplify(r *Root, top *node) {
 	for top.kids != nil && top.n == 1 {
 		f.freeNode(top)
 		top = f.own(top.kids[0])

@@ -107,7 +107,7 @@ func (p *path) begin(major uint64) {
 func (f *Forest) pushBare(r *Root, last bool, e *Entry) {
 	l := r.layout
 	if r.at == 0 {
-		f.putBare(r, &Place{}, e)
+		f.putBare(r, &Spot{}, e)
 		return
 	}
 	left, right := f.pushLeaf(f.ownLeaf(r.at, l), l, last, e, 0)

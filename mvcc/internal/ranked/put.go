@@ -5,7 +5,7 @@ type edges struct{ first, last bool }
 
 // Put adds an entry or replaces the one at its place, and reports whether it added one. Strings of e may alias the entry that they replace.
 func (f *Forest) Put(r *Root, e *Entry) bool {
-	var at Place
+	var at Spot
 	at.lead(f, *r, e.Major, e.Name)
 	if at.leaf != 0 {
 		b := f.leaf(at.leaf)
@@ -20,7 +20,7 @@ func (f *Forest) Put(r *Root, e *Entry) bool {
 }
 
 // putBare is PutAt of a tree without nodes.
-func (f *Forest) putBare(r *Root, at *Place, e *Entry) {
+func (f *Forest) putBare(r *Root, at *Spot, e *Entry) {
 	l := r.layout
 	if r.at == 0 {
 		from := baseOf(l, e)
@@ -68,7 +68,7 @@ func baseOf(l Layout, e *Entry) (from base) {
 }
 
 // putLeaf is PutAt in a leaf that is owned. If the leaf becomes too full it is split, and right is the second half.
-func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Place) (left, right uint32) {
+func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right uint32) {
 	b, s := f.leaf(ref), at.spot
 	var old outside
 	gone := 0

@@ -99,7 +99,7 @@ func TestRandomOperations(t *testing.T) {
 // byPlace finds a place by name or rank, and then writes there, with a clone made or the other tree changed between.
 func (w *world) byPlace(i, between int, e *Entry, rank int) string {
 	r, m := w.roots[i], w.models[i]
-	var at Place
+	var at Spot
 	ok := w.f.Seek(*r, e.Major, e.Name, &at)
 	j, had := m.seek(e.Major, e.Name)
 	byRank := e.Main%2 == 0

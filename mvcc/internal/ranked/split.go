@@ -32,9 +32,9 @@ func (f *Forest) Split(r *Root, n int) (front Root) {
 	of.top, of.bytes = back, whole-bytes
 	front.at, front.many = f.takeRow(row{top, bytes}), true
 	f.grown = 0
-	f.settle(&front, top)
+	f.simplify(&front, top)
 	f.grown = 0
-	f.settle(r, back)
+	f.simplify(r, back)
 	return front
 }
 

@@ -20,7 +20,7 @@ type Syncer interface {
 // beside is a record of entries that is still being synced, though SaveRaftState has reported it as saved.
 //
 // That is allowed only on a node that is alone: a sole voter, whose own disk commits its entries. The caller must keep everything that shows an entry
-// from leaving the node until Settled reports the sync. Then a loss of power takes away only what nobody has seen.
+// from leaving the node until Synced reports the sync. Then a loss of power takes away only what nobody has seen.
 //
 //	batch 7 is written, its sync begins, the machine applies it; the sync ends; the clients get their replies
 //
@@ -51,15 +51,15 @@ func (l *Log) SyncBeside(s Syncer, may func() bool, lost func(error)) error {
 	return err
 }
 
-// Unsettled returns the number of the sync under way, and the first entry that it covers. It is false if there is none.
-func (l *Log) Unsettled() (sync, first uint64, under bool) {
+// Unsynced returns the number of the sync under way, and the first entry that it covers. It is false if there is none.
+func (l *Log) Unsynced() (sync, first uint64, under bool) {
 	b := &l.beside
 	sync = b.begun.Load()
 	return sync, b.first.Load(), b.done.Load() < sync
 }
 
-// Settled reports whether a sync that Unsettled named has ended. It does not wait. While another goroutine waits for that sync, it returns false.
-func (l *Log) Settled(sync uint64) bool {
+// Synced reports whether a sync that Unsynced named has ended. It does not wait. While another goroutine waits for that sync, it returns false.
+func (l *Log) Synced(sync uint64) bool {
 	b := &l.beside
 	if b.done.Load() >= sync {
 		return true
@@ -79,10 +79,10 @@ func (l *Log) Notice() {
 	_ = l.beside.finish(false)
 }
 
-// Settle returns when everything saved is on the disk.
-func (l *Log) Settle() error { return l.beside.settle() }
+// AwaitSync returns when everything saved is on the disk.
+func (l *Log) AwaitSync() error { return l.beside.awaitSync() }
 
-func (b *beside) settle() error {
+func (b *beside) awaitSync() error {
 	if b.done.Load() == b.begun.Load() {
 		return nil
 	}

@@ -116,23 +116,23 @@ func TestBeside(t *testing.T) {
 		alone = step.alone
 		before := s.begun
 		mustSave(t, l, step.u)
-		ticket, _, under := l.Unsettled()
+		ticket, _, under := l.Unsynced()
 		if got := s.begun > before; got != step.beside || step.beside && !under {
 			t.Errorf("%s: synced beside is %v, under way %v, want %v", step.what, got, under, step.beside)
 		}
-		if under && l.Settled(ticket) {
-			t.Errorf("%s: settled before its time", step.what)
+		if under && l.Synced(ticket) {
+			t.Errorf("%s: synced before its time", step.what)
 		}
 		if len(step.u.EntriesToSave) > 0 && !step.beside && under {
 			t.Errorf("%s: taken for saved, and a sync is under way", step.what)
 		}
 	}
-	ticket, _, _ := l.Unsettled()
-	if err := l.Settle(); err != nil || !l.Settled(ticket) {
-		t.Errorf("settled is %v: %v", l.Settled(ticket), err)
+	ticket, _, _ := l.Unsynced()
+	if err := l.AwaitSync(); err != nil || !l.Synced(ticket) {
+		t.Errorf("synced is %v: %v", l.Synced(ticket), err)
 	}
-	if _, _, under := l.Unsettled(); under {
-		t.Error("a sync is under way behind Settle")
+	if _, _, under := l.Unsynced(); under {
+		t.Error("a sync is under way behind AwaitSync")
 	}
 	mustSave(t, l, update(2, 1, 8, entries(9, 9, 2)...))
 	if err := l.Close(); err != nil {
@@ -155,7 +155,7 @@ func TestBesideRead(t *testing.T) {
 	beginBeside(t, l, s, &alone, &lost)
 	mustSave(t, l, update(1, 1, 0, entries(1, 1, 1)...))
 	mustSave(t, l, update(1, 1, 1, entries(2, 9, 1)...))
-	if _, _, under := l.Unsettled(); !under || s.writes != 1 {
+	if _, _, under := l.Unsynced(); !under || s.writes != 1 {
 		t.Fatalf("%d writes beside, under way %v", s.writes, under)
 	}
 	if got, _, err := l.IterateEntries(nil, 0, 1, 2, 1, 10, 1<<20); len(got) != 9 || err != nil || lost != nil {
@@ -175,12 +175,12 @@ func TestBesideRace(t *testing.T) {
 	mustSave(t, l, update(1, 1, 0, entries(1, 1, 1)...))
 	syncs := d.syncs
 	mustSave(t, l, update(1, 1, 0, entries(2, 2, 1)...))
-	if _, _, under := l.Unsettled(); under || s.begun != 1 || d.syncs != syncs+1 {
+	if _, _, under := l.Unsynced(); under || s.begun != 1 || d.syncs != syncs+1 {
 		t.Errorf("%d syncs, %d begun beside, one under way: %v", d.syncs-syncs, s.begun, under)
 	}
 	seen := make(chan bool, 1)
 	d.before = func(int) error { // a log that does not sync beside apply must not seem to
-		_, _, under := l.Unsettled()
+		_, _, under := l.Unsynced()
 		select {
 		case seen <- under:
 		default:
@@ -203,12 +203,12 @@ func TestBesideFails(t *testing.T) {
 	mustSave(t, l, update(1, 1, 0, entries(1, 1, 1)...))
 	mustSave(t, l, update(1, 1, 1, entries(2, 2, 1)...))
 	s.fails = errPower
-	ticket, _, _ := l.Unsettled()
-	if err := l.Settle(); !errors.Is(err, errPower) || !errors.Is(lost, errPower) {
-		t.Fatalf("Settle: %v, and %v was told", err, lost)
+	ticket, _, _ := l.Unsynced()
+	if err := l.AwaitSync(); !errors.Is(err, errPower) || !errors.Is(lost, errPower) {
+		t.Fatalf("AwaitSync: %v, and %v was told", err, lost)
 	}
-	if l.Settled(ticket) {
-		t.Error("what could not be synced is settled")
+	if l.Synced(ticket) {
+		t.Error("what could not be synced is synced")
 	}
 	changes := d.changes
 	if err := l.SaveRaftState([]pb.Update{update(1, 1, 1, entries(3, 3, 1)...)}, 1); !errors.Is(err, errPower) {
@@ -219,7 +219,7 @@ func TestBesideFails(t *testing.T) {
 	}
 }
 
-// TestBesidePowerLoss is TestPowerLoss for a log that syncs beside apply. Settled entries are there, and of later ones a part from the front.
+// TestBesidePowerLoss is TestPowerLoss for a log that syncs beside apply. Synced entries are there, and of later ones a part from the front.
 func TestBesidePowerLoss(t *testing.T) {
 	lives := 300
 	if testing.Short() {
@@ -287,14 +287,14 @@ func liveBeside(t *testing.T, r *random, m model, d *disk, cut int, chance *rand
 		alone = chance.IntN(4) > 0
 		a := r.next(shown)
 		if chance.IntN(4) == 0 {
-			a = act{"settle", (*Log).Settle, func(model) {}}
+			a = act{"awaitSync", (*Log).AwaitSync, func(model) {}}
 		}
 		pending = append(pending, a)
 		if err = a.run(l); err != nil {
 			break
 		}
 		a.note(shown)
-		if ticket, _, under := l.Unsettled(); !under || l.Settled(ticket) {
+		if ticket, _, under := l.Unsynced(); !under || l.Synced(ticket) {
 			for _, a := range pending {
 				a.note(m)
 			}

@@ -30,7 +30,7 @@ func (l *Log) commitTo(ahead uint64) error {
 	if l.out.empty() {
 		return nil
 	}
-	if err := l.beside.settle(); err != nil {
+	if err := l.beside.awaitSync(); err != nil {
 		return l.fail(err)
 	}
 	size := total(int64(len(l.out.body())))

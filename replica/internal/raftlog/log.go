@@ -129,7 +129,7 @@ func (l *Log) Close() error {
 	if errors.Is(l.failed, errClosed) {
 		return nil
 	}
-	err := l.beside.settle()
+	err := l.beside.awaitSync()
 	if err == nil {
 		err = l.start()
 	}

@@ -103,7 +103,7 @@ func (l *Log) IterateEntries(
 	if maxSize < math.MaxUint64 {
 		most = min(maxSize, entriesMax)
 	}
-	if err := l.beside.settle(); err != nil { // an entry that is being written may not be in the file yet
+	if err := l.beside.awaitSync(); err != nil { // an entry that is being written may not be in the file yet
 		return nil, 0, err
 	}
 	l.files.RLock()

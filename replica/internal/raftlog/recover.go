@@ -164,7 +164,7 @@ func (r *recovery) newest(i int, s *segment, in *scanner) error {
 			r.previous = link{salt: s.salt, end: s.end, seq: r.l.seq}
 			return nil
 		}
-		if err := r.settle(); err != nil {
+		if err := r.applyTail(); err != nil {
 			return err
 		}
 		if offset < made {
@@ -189,8 +189,8 @@ func (r *recovery) pending() uint64 {
 	return 0
 }
 
-// settle applies the tail.
-func (r *recovery) settle() error {
+// applyTail applies the records of the tail.
+func (r *recovery) applyTail() error {
 	if r.tail.empty() {
 		return nil
 	}
@@ -216,7 +216,7 @@ func (r *recovery) complete() error {
 		end := r.last.end
 		defer func() { r.last.end = end }()
 	}
-	if err := trial.settle(); err != nil {
+	if err := trial.applyTail(); err != nil {
 		return err
 	}
 	for _, g := range trial.l.sorted() {

@@ -14,7 +14,7 @@ func TestSyncTimes(t *testing.T) {
 	beginBeside(t, l, &slowSyncer{d: d}, &alone, &lost)
 	mustSave(t, l, update(1, 1, 0, entries(4, 4, 1)...))
 	before := l.SyncTimes().Count
-	if err := l.Settle(); err != nil || lost != nil {
+	if err := l.AwaitSync(); err != nil || lost != nil {
 		t.Fatal(err, lost)
 	}
 	if got := l.SyncTimes(); got.Count != before+1 || got.Sum > time.Minute {

@@ -1,0 +1,329 @@
+package clients
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// aclCommands declares ACL and its subcommands. Package acl defines what the rules mean, and package accounts stores the users.
+func aclCommands() []sessionCommand {
+	const flags = declare.Operator | declare.Anytime
+	changes := func(c sessionCommand) sessionCommand {
+		c.Needs = keyspace.SemanticsOfUsers
+		return c
+	}
+	const each = "O(N). Where N is the number of configured users."
+	return []sessionCommand{declare.Node("ACL", "", "A container for Access List Control commands.", "6.0.0", command.AtLeast(2), 0, 0, nil,
+		declare.Node("CAT", "[category]", "Lists the ACL categories, or the commands inside a category.", "6.0.0", command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclCat),
+		changes(declare.Costing("O(1) amortized time considering the typical user.",
+			declare.Node("DELUSER", "username [username ...]", "Deletes ACL users, and terminates their connections.", "6.0.0", command.AtLeast(3), flags, 0, aclDelUser))),
+		declare.Node("DRYRUN", "username command [arg [arg ...]]", "Simulates the execution of a command by a user, without executing the command.", "7.0.0", command.AtLeast(4), flags, 0, aclDryRun),
+		declare.Node("GENPASS", "[bits]", "Generates a pseudorandom, secure password that can be used to identify ACL users.", "6.0.0", command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclGenPass),
+		declare.Costing("O(N). Where N is the number of password, command and pattern rules that the user has.",
+			declare.Node("GETUSER", "username", "Lists the ACL rules of a user.", "6.0.0", command.Exactly(3), flags, 0, aclGetUser)),
+		declare.Help[*Session]("6.0.0", "ACL", 0,
+			"CAT [<category>]",
+			"    List all commands that belong to <category>, or all command categories",
+			"    when no category is specified.",
+			"DELUSER <username> [<username> ...]",
+			"    Delete a list of users.",
+			"DRYRUN <username> <command> [<arg> ...]",
+			"    Returns whether the user can execute the given command without executing the command.",
+			"GETUSER <username>",
+			"    Get the user's details.",
+			"GENPASS [<bits>]",
+			"    Generate a secure 256-bit user password. The optional `bits` argument can",
+			"    be used to specify a different size.",
+			"LIST",
+			"    Show users details in config file format.",
+			"LOAD",
+			"    Reload users from the ACL file.",
+			"LOG [<count> | RESET]",
+			"    Show the ACL log entries.",
+			"SAVE",
+			"    Save the current config to the ACL file.",
+			"SETUSER <username> <attribute> [<attribute> ...]",
+			"    Create or modify a user with the specified attributes.",
+			"USERS",
+			"    List all the registered usernames.",
+			"WHOAMI",
+			"    Return the current connection username."),
+		declare.Costing(each, declare.Node("LIST", "", "Dumps the effective rules in ACL file format.", "6.0.0", command.Exactly(2), flags, 0, aclList)),
+		changes(declare.Costing(each, declare.Node("LOAD", "", "Reloads the rules from the configured ACL file, for all members.", "6.0.0", command.Exactly(2), flags, 0, aclLoad))),
+		declare.Costing("O(N) with N being the number of entries shown.", declare.Node("LOG", "[count | RESET]", "Lists recent security events generated due to ACL rules.", "6.0.0", command.AtLeast(2), flags, 0, aclLogCommand)),
+		changes(declare.Costing(each, declare.Node("SAVE", "", "Saves the effective ACL rules in the configured ACL file.", "6.0.0", command.Exactly(2), flags, 0, aclSave))),
+		changes(declare.Costing("O(N). Where N is the number of rules provided.",
+			declare.Node("SETUSER", "username [rule [rule ...]]", "Creates and modifies an ACL user and its rules.", "6.0.0", command.AtLeast(3), flags, 0, aclSetUser))),
+		declare.Costing(each, declare.Node("USERS", "", "Lists all ACL users.", "6.0.0", command.Exactly(2), flags, 0, aclUsers)),
+		declare.Node("WHOAMI", "", "Returns the authenticated username of the current connection.", "6.0.0", command.Exactly(2), command.NoScript|declare.Anytime, 0, aclWhoAmI),
+	)}
+}
+
+func texts(list []string) resp.Value {
+	values := make([]resp.Value, len(list))
+	for i, text := range list {
+		values[i] = resp.BulkString(text)
+	}
+	return resp.Array(values...)
+}
+
+func aclCat(s *Session, args [][]byte) resp.Value {
+	switch len(args) {
+	case 2:
+		return texts((acl.Scripting<<1 - 1).Names())
+	case 3:
+		category, ok := acl.CategoryNamed(string(args[2]))
+		if !ok {
+			return resp.Error("ERR Unknown category '" + argv.Clip(args[2], 128) + "'")
+		}
+		return texts(s.svc.users.Commands.In(category))
+	}
+	return argv.WrongSubcommand("ACL", args[1])
+}
+
+func aclWhoAmI(s *Session, _ [][]byte) resp.Value { return resp.BulkString(s.user().Name) }
+
+func aclUsers(s *Session, _ [][]byte) resp.Value {
+	var names []string
+	for _, u := range s.svc.users.All() {
+		names = append(names, u.Name)
+	}
+	return texts(names)
+}
+
+func aclList(s *Session, _ [][]byte) resp.Value { return texts(userLines(s.svc.users.All())) }
+
+func userLines(list []*acl.User) (lines []string) {
+	for _, u := range list {
+		lines = append(lines, "user "+u.String())
+	}
+	return lines
+}
+
+func aclGetUser(s *Session, args [][]byte) resp.Value {
+	a := s.svc.users.Find(string(args[2]))
+	if a == nil {
+		return resp.Null()
+	}
+	u := a.User()
+	rules := func(sel *acl.Selector) []resp.Value {
+		return []resp.Value{
+			resp.BulkString("commands"), resp.BulkString(strings.Join(sel.Commands, " ")),
+			resp.BulkString("keys"), resp.BulkString(sel.KeyRules()),
+			resp.BulkString("channels"), resp.BulkString(sel.ChannelRules()),
+		}
+	}
+	selectors := []resp.Value{}
+	for i := range u.Selectors[1:] {
+		selectors = append(selectors, resp.Map(rules(&u.Selectors[i+1])...))
+	}
+	pairs := []resp.Value{resp.BulkString("flags"), setOf(u.Flags()), resp.BulkString("passwords"), texts(u.Passwords)}
+	return resp.Map(append(append(pairs, rules(&u.Selectors[0])...), resp.BulkString("selectors"), resp.Array(selectors...))...)
+}
+
+func setOf(list []string) resp.Value {
+	values := make([]resp.Value, len(list))
+	for i, text := range list {
+		values[i] = resp.BulkString(text)
+	}
+	return resp.Set(values...)
+}
+
+func aclSetUser(s *Session, args [][]byte) resp.Value {
+	name := string(args[2])
+	if !acl.ValidName(name) {
+		return resp.Error("ERR Usernames can't contain spaces or null characters")
+	}
+	words := make([]string, len(args)-3)
+	for i, arg := range args[3:] {
+		words[i] = string(arg)
+	}
+	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
+		u := now.User(name)
+		if u == nil {
+			u = now.Rules.NewUser(name)
+		}
+		u, err := now.Rules.Set(u, words)
+		if err != nil {
+			return nil, err
+		}
+		return []keyspace.User{accounts.Line(u)}, nil
+	}, resp.OK)
+}
+
+func aclDelUser(s *Session, args [][]byte) resp.Value {
+	names := make([]string, len(args)-2)
+	for i, arg := range args[2:] {
+		if names[i] = string(arg); names[i] == acl.Default {
+			return resp.Error("ERR The 'default' user cannot be removed")
+		}
+	}
+	var removed int64
+	return s.ChangeUsers(func(now accounts.State) (changes []keyspace.User, _ error) {
+		there := map[string]bool{}
+		for _, name := range names {
+			if now.User(name) != nil && !there[name] {
+				there[name] = true
+				changes = append(changes, keyspace.User{Name: name})
+			}
+		}
+		removed = int64(len(changes))
+		return changes, nil
+	}, func() resp.Value { return resp.Int(removed) })
+}
+
+// Length of the passwords that ACL GENPASS makes, in bits.
+const (
+	genPassBits    = 256
+	genPassBitsMax = 4096
+)
+
+func aclGenPass(_ *Session, args [][]byte) resp.Value {
+	bits := int64(genPassBits)
+	if len(args) > 3 {
+		return argv.WrongSubcommand("ACL", args[1])
+	}
+	if len(args) == 3 {
+		n, ok := keyspace.ParseInt(args[2])
+		if !ok {
+			return argv.ErrNotInteger
+		}
+		if n < 1 || n > genPassBitsMax {
+			return resp.Error("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
+		}
+		bits = n
+	}
+	letters := (bits + 3) / 4
+	b := make([]byte, (letters+1)/2)
+	rand.Read(b) // never fails
+	return resp.BulkString(hex.EncodeToString(b)[:letters])
+}
+
+func aclDryRun(s *Session, args [][]byte) resp.Value {
+	a := s.svc.users.Find(string(args[2]))
+	if a == nil {
+		return resp.Error("ERR User '" + argv.Clip(args[2], 128) + "' not found")
+	}
+	called := args[3:]
+	e := s.svc.commandOf(called[0])
+	if e != nil && len(e.sub) > 0 && len(called) > 1 {
+		container := e
+		e = nil
+		for _, sub := range container.sub {
+			if argv.Is(called[1], sub.Name) {
+				e = sub
+			}
+		}
+	}
+	if e == nil || e.Flags&command.Internal != 0 {
+		return resp.Error("ERR Command '" + argv.Clip(called[0], 128) + "' not found")
+	}
+	if !e.Arity.Allows(len(called)) {
+		return command.WrongArity(e.name)
+	}
+	rights := a.Rights()
+	if rights == nil {
+		return resp.OK()
+	}
+	switch v, object := s.judge(rights, e, called); v.Missing {
+	case acl.CommandPermission:
+		if e.Flags&command.NoAuth != 0 {
+			return resp.OK()
+		}
+		return resp.BulkString("This user has no permissions to run the '" + object + "' command")
+	case acl.KeyPermission:
+		return resp.BulkString("This user has no permissions to access the '" + object + "' key")
+	case acl.ChannelPermission:
+		return resp.BulkString("This user has no permissions to access the '" + object + "' channel")
+	}
+	return resp.OK()
+}
+
+var errNoACLFile = resp.Error("ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command and then issue a CONFIG REWRITE " +
+	"(assuming you have a Redis configuration file set) in order to store users in the Redis configuration.")
+
+// aclLoad replaces the users of the whole group by those in this node's ACL file.
+func aclLoad(s *Session, _ [][]byte) resp.Value {
+	if s.svc.users.File() == "" {
+		return errNoACLFile
+	}
+	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
+		list, err := s.svc.users.ReadFile()
+		if err != nil {
+			return nil, err
+		}
+		list = withDefault(list)
+		return append(now.Replace(list), now.Seen(list)...), nil
+	}, resp.OK)
+}
+
+// withDefault returns the list with the default user added, if it is not in there.
+func withDefault(list []*acl.User) []*acl.User {
+	for _, u := range list {
+		if u.Name == acl.Default {
+			return list
+		}
+	}
+	return append(list, acl.NewDefault())
+}
+
+// aclSave writes the group's users to this node's ACL file. It also notes that the group has seen them, so that the next start does not take them over again.
+func aclSave(s *Session, _ [][]byte) resp.Value {
+	if s.svc.users.File() == "" {
+		return errNoACLFile
+	}
+	return s.savingUsers(func(list []*acl.User) resp.Value {
+		if err := s.svc.conf.WriteUsers(s.svc.users.File(), strings.Join(userLines(list), "\n")+"\n"); err != nil {
+			s.svc.log.Warn("The users were not saved", "err", err)
+			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
+		}
+		return resp.OK()
+	})
+}
+
+// savingUsers notes in the log that the group has seen its present users, and then calls write, which saves them to a file.
+func (s *Session) savingUsers(write func(list []*acl.User) resp.Value) resp.Value {
+	list := s.svc.users.All()
+	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
+		return now.Seen(list), nil
+	}, func() resp.Value { return write(list) })
+}
+
+// aclShowMax is how many entries ACL LOG shows without a count.
+const aclShowMax = 10
+
+func aclLogCommand(s *Session, args [][]byte) resp.Value {
+	count := int64(aclShowMax)
+	switch {
+	case len(args) > 3:
+		return argv.WrongSubcommand("ACL", args[1])
+	case len(args) == 3 && argv.Is(args[2], "RESET"):
+		s.svc.aclLog.Reset()
+		return resp.OK()
+	case len(args) == 3:
+		var err error
+		if count, err = strconv.ParseInt(string(args[2]), 10, 64); err != nil {
+			return argv.ErrNotInteger
+		}
+	}
+	now := time.Now()
+	list, text := []resp.Value{}, resp.BulkString
+	for _, e := range s.svc.aclLog.Newest(int(max(0, min(count, 1<<30)))) {
+		list = append(list, resp.Map(
+			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"), text(e.Object),
+			text("username"), text(e.User), text("age-seconds"), resp.Double(now.Sub(e.At).Truncate(time.Millisecond).Seconds()), text("client-info"), text(e.Client),
+		))
+	}
+	return resp.Array(list...)
+}

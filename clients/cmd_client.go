@@ -1,0 +1,248 @@
+package clients
+
+import (
+	"math"
+	"time"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// clientCommands returns the declarations of CLIENT.
+func clientCommands() []sessionCommand {
+	const quiet = command.NoScript | command.Loading | command.Stale
+	const operator = quiet | command.Admin
+	one := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f run) sessionCommand {
+		return sessionCommand{Spec: declare.Spec(name, syntax, summary, since, "connection", arity, flags, acl.Connection), Run: f}
+	}
+	client := declare.Spec("CLIENT", "", "A container for client connection commands.", "2.4.0", "connection", command.AtLeast(2), 0, 0)
+	client.Complexity = "Depends on subcommand."
+	return []sessionCommand{{Spec: client, Subcommands: []sessionCommand{
+		one("CACHING", "<YES | NO>", "Instructs the server whether to track the keys in the next request.", "6.0.0", command.Exactly(3), quiet, clientCaching),
+		one("GETNAME", "", "Returns the name of the connection.", "2.6.9", command.Exactly(2), quiet|command.Immediate, clientGetName),
+		one("GETREDIR", "", "Returns the client ID to which the connection's tracking notifications are redirected.", "6.0.0", command.Exactly(2), quiet, clientGetRedir),
+		one("HELP", "", "Returns helpful text about the different subcommands.", "5.0.0", command.Exactly(2), command.Loading|command.Stale, clientHelp),
+		one("ID", "", "Returns the unique client ID of the connection.", "5.0.0", command.Exactly(2), quiet|command.Immediate, clientID),
+		declare.Hinted("nondeterministic_output", one("INFO", "", "Returns information about the connection.", "6.2.0", command.Exactly(2), quiet, clientShow)),
+		declare.Costing("O(N) where N is the number of client connections", one("KILL", "<ip:port | <[ID client-id] | [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] | [USER username] | [ADDR ip:port] | [LADDR ip:port] | [SKIPME <YES | NO>] | [MAXAGE maxage] ...>>",
+			"Terminates open connections.", "2.4.0", command.AtLeast(3), operator, clientKill)),
+		declare.Hinted("nondeterministic_output", declare.Costing("O(N) where N is the number of client connections", one("LIST", "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+			"Lists open connections.", "2.4.0", command.AtLeast(2), operator, clientListAll))),
+		one("NO-EVICT", "<ON | OFF>", "Sets the client eviction mode of the connection.", "7.0.0", command.Exactly(3), operator, clientNoEvict),
+		one("NO-TOUCH", "<ON | OFF>", "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.", "7.2.0", command.Exactly(3), quiet, clientNoTouch),
+		one("PAUSE", "timeout [WRITE | ALL]", "Suspends commands processing.", "2.9.50", command.AtLeast(3), operator, clientPause),
+		one("REPLY", "<ON | OFF | SKIP>", "Instructs the server whether to reply to commands.", "3.2.0", command.Exactly(3), quiet, clientReply),
+		declare.Hinted("response_policy:all_succeeded", declare.Hinted("request_policy:all_nodes",
+			one("SETINFO", "<LIB-NAME libname | LIB-VER libver>", "Sets information specific to the client or connection.", "7.2.0", command.Exactly(4), quiet, clientSetInfo))),
+		one("SETNAME", "connection-name", "Sets the connection name.", "2.6.9", command.Exactly(3), quiet, clientSetName),
+		declare.Costing("O(1). Some options may introduce additional complexity.", one("TRACKING", "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+			"Controls server-assisted client-side caching for the connection.", "6.0.0", command.AtLeast(3), quiet, clientTracking)),
+		one("TRACKINGINFO", "", "Returns information about server-assisted client-side caching for the connection.", "6.2.0", command.Exactly(2), quiet, clientTrackingInfo),
+		declare.Costing("O(log N) where N is the number of client connections", one("UNBLOCK", "client-id [TIMEOUT | ERROR]", "Unblocks a client blocked by a blocking command from a different connection.", "5.0.0", command.AtLeast(3), operator, clientUnblock)),
+		declare.Costing("O(N) Where N is the number of paused clients", one("UNPAUSE", "", "Resumes processing commands from paused clients.", "6.2.0", command.Exactly(2), operator, clientUnpause)),
+	}}}
+}
+
+// onOff parses ON or OFF.
+func onOff(arg []byte) (on, ok bool) {
+	switch {
+	case argv.Is(arg, "ON"):
+		return true, true
+	case argv.Is(arg, "OFF"):
+		return false, true
+	}
+	return false, false
+}
+
+func clientID(s *Session, _ [][]byte) resp.Value { return resp.Int(int64(s.info.id)) }
+
+func clientGetName(s *Session, _ [][]byte) resp.Value {
+	if name := s.info.name.Load(); name != nil && *name != "" {
+		return resp.BulkString(*name)
+	}
+	return resp.Null()
+}
+
+func clientSetName(s *Session, args [][]byte) resp.Value {
+	name := string(args[2])
+	if !validName(name) {
+		return invalidName
+	}
+	s.info.name.Store(&name)
+	return resp.OK()
+}
+
+// clientSetInfo runs CLIENT SETINFO, by which a client library tells its name and version.
+func clientSetInfo(s *Session, args [][]byte) resp.Value {
+	value := string(args[3])
+	into := &s.info.libName
+	switch {
+	case argv.Is(args[2], "LIB-NAME"):
+	case argv.Is(args[2], "LIB-VER"):
+		into = &s.info.libVer
+	default:
+		return resp.Error("ERR Unrecognized option '" + argv.Clip(args[2], 128) + "'")
+	}
+	if !validName(value) {
+		return resp.Error("ERR " + string(args[2]) + " cannot contain spaces, newlines or special characters.")
+	}
+	into.Store(&value)
+	return resp.OK()
+}
+
+// clientReply runs CLIENT REPLY. ON gets a reply itself; OFF and SKIP do not.
+func clientReply(s *Session, args [][]byte) resp.Value {
+	switch {
+	case argv.Is(args[2], "ON"):
+		s.mode = replyOn
+		return resp.OK()
+	case argv.Is(args[2], "OFF"):
+		s.mode = replyOff
+	case argv.Is(args[2], "SKIP"):
+		if s.mode != replyOff {
+			s.mode = replySkip
+		}
+	default:
+		return argv.ErrSyntax
+	}
+	return resp.None
+}
+
+func clientNoEvict(s *Session, args [][]byte) resp.Value {
+	on, ok := onOff(args[2])
+	if !ok {
+		return argv.ErrSyntax
+	}
+	s.svc.evictClients(s.svc.clientMemory.spare(s, on), nil)
+	return resp.OK()
+}
+
+func clientNoTouch(s *Session, args [][]byte) resp.Value {
+	on, ok := onOff(args[2])
+	if !ok {
+		return argv.ErrSyntax
+	}
+	s.noTouch = on
+	s.setFlag(flagNoTouch, on)
+	return resp.OK()
+}
+
+// quietly reports whether a command does not count as a use of its keys, because the client has set CLIENT NO-TOUCH. TOUCH always counts, since it has no
+// other purpose.
+func (s *Session) quietly(e *entry) bool { return s.noTouch && e.name != "touch" }
+
+// clientPause runs CLIENT PAUSE. It holds back the commands of all sessions of this node: see pauseState.
+func clientPause(s *Session, args [][]byte) resp.Value {
+	if len(args) > 4 {
+		return argv.WrongSubcommand("CLIENT", args[1])
+	}
+	all := true
+	if len(args) == 4 {
+		switch {
+		case argv.Is(args[3], "WRITE"):
+			all = false
+		case argv.Is(args[3], "ALL"):
+		default:
+			return resp.Error("ERR CLIENT PAUSE mode must be WRITE or ALL")
+		}
+	}
+	millis, ok := keyspace.ParseInt(args[2])
+	switch {
+	case !ok:
+		return resp.Error("ERR timeout is not an integer or out of range")
+	case millis < 0:
+		return resp.Error("ERR timeout is negative")
+	case millis == 0:
+		return resp.OK()
+	}
+	svc := s.svc
+	span := time.Duration(min(millis, math.MaxInt64/2/int64(time.Millisecond))) * time.Millisecond
+	svc.pause.set(svc.mono()+int64(span), all)
+	time.AfterFunc(span, func() { svc.unpause(false) })
+	return resp.OK()
+}
+
+func clientUnpause(s *Session, _ [][]byte) resp.Value {
+	s.svc.unpause(true)
+	return resp.OK()
+}
+
+func clientUnblock(s *Session, args [][]byte) resp.Value {
+	if len(args) > 4 {
+		return argv.WrongSubcommand("CLIENT", args[1])
+	}
+	if len(args) == 4 && !argv.Is(args[3], "TIMEOUT") && !argv.Is(args[3], "ERROR") {
+		return resp.Error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+	}
+	id, ok := keyspace.ParseInt(args[2])
+	if !ok {
+		return argv.ErrNotInteger
+	}
+	other := s.svc.clients.find(uint64(id))
+	if other == nil {
+		return resp.Int(0)
+	}
+	return s.unblock(other, len(args) == 4 && argv.Is(args[3], "ERROR"))
+}
+
+func clientHelp(_ *Session, _ [][]byte) resp.Value {
+	return declare.HelpText("CLIENT",
+		"CACHING (YES|NO)",
+		"    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
+		"GETREDIR",
+		"    Return the client ID we are redirecting to when tracking is enabled.",
+		"GETNAME",
+		"    Return the name of the current connection.",
+		"ID",
+		"    Return the ID of the current connection.",
+		"INFO",
+		"    Return information about the current client connection.",
+		"KILL <ip:port>",
+		"    Kill connection made from <ip:port>.",
+		"KILL <option> <value> [<option> <value> [...]]",
+		"    Kill connections. Options are:",
+		"    * ADDR (<ip:port>|<unixsocket>:0)",
+		"      Kill connections made from the specified address",
+		"    * LADDR (<ip:port>|<unixsocket>:0)",
+		"      Kill connections made to specified local address",
+		"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
+		"      Kill connections by type.",
+		"    * USER <username>",
+		"      Kill connections authenticated by <username>.",
+		"    * SKIPME (YES|NO)",
+		"      Skip killing current connection (default: yes).",
+		"    * ID <client-id>",
+		"      Kill the connection with the specified id.",
+		"    * MAXAGE <seconds>",
+		"      Kill connections older than the specified age.",
+		"LIST [options ...]",
+		"    Return information about client connections. Options:",
+		"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
+		"      Return clients of specified type.",
+		"UNPAUSE",
+		"    Stop the current client pause, resuming traffic.",
+		"PAUSE <timeout> [WRITE|ALL]",
+		"    Suspend all, or just write, clients for <timeout> milliseconds.",
+		"REPLY (ON|OFF|SKIP)",
+		"    Control the replies sent to the current connection.",
+		"SETNAME <name>",
+		"    Assign the name <name> to the current connection.",
+		"SETINFO (LIB-NAME|LIB-VER) <value>",
+		"    Tell the name or version of the client library.",
+		"UNBLOCK <clientid> [TIMEOUT|ERROR]",
+		"    Unblock the specified blocked client.",
+		"TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]",
+		"         [OPTIN] [OPTOUT] [NOLOOP]",
+		"    Control server assisted client side caching.",
+		"TRACKINGINFO",
+		"    Report tracking status for the current connection.",
+		"NO-EVICT (ON|OFF)",
+		"    Protect current client connection from eviction.",
+		"NO-TOUCH (ON|OFF)",
+		"    Leave the idle time of keys as it is when this connection reads them.",
+	)
+}

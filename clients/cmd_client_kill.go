@@ -1,0 +1,138 @@
+package clients
+
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// killFilter has the conditions of CLIENT KILL. A field that is zero matches all clients.
+type killFilter struct {
+	id           uint64
+	addr, laddr  string
+	user         string
+	kind         clientType
+	maxAge       int64 // seconds; matches connections that are at least this old
+	sparesItself bool
+	withAge      bool
+}
+
+func (f *killFilter) matches(c *clientInfo) bool {
+	switch {
+	case f.addr != "" && c.remote != f.addr,
+		f.laddr != "" && c.local != f.laddr,
+		f.kind != 0 && c.clientType() != f.kind,
+		f.id != 0 && c.id != f.id,
+		f.user != "" && loaded(c.user.Load(), "default") != f.user,
+		f.withAge && int64(time.Since(c.created)/time.Second) < f.maxAge:
+		return false
+	}
+	return true
+}
+
+func clientKill(s *Session, args [][]byte) resp.Value {
+	f := killFilter{}
+	if len(args) == 3 {
+		f.addr = string(args[2])
+		if f.addr == "" {
+			return noSuchClient
+		}
+	} else {
+		var fault resp.Value
+		if f, fault = s.parseKill(args[2:]); !fault.IsNone() {
+			return fault
+		}
+	}
+	killed := s.kill(&f)
+	if len(args) > 3 {
+		return resp.Int(int64(killed))
+	}
+	if killed == 0 {
+		return noSuchClient
+	}
+	return resp.OK()
+}
+
+var noSuchClient = resp.Error("ERR No such client")
+
+// kill closes the sessions that match f, and returns their number. s itself closes after its reply. If s has sent REPLICAOF, a filter by TYPE
+// closes no client: Sentinel sends both to make clients look for a master that takes writes, and here every node takes writes.
+func (s *Session) kill(f *killFilter) (killed int) {
+	if s.reconfigures && f.kind != 0 {
+		return 0
+	}
+	for _, other := range s.svc.clients.all() {
+		if !f.matches(&other.info) || other == s && f.sparesItself {
+			continue
+		}
+		killed++
+		if other == s {
+			s.closing = true
+			continue
+		}
+		s.svc.clients.remove(other)
+		other.setFlag(flagKilled, true) // its loop may close it a little later, but runs no more of its commands
+		if other.loop == s.loop {
+			other.close()
+		} else {
+			other.loop.post(other.close)
+		}
+	}
+	return killed
+}
+
+func (s *Session) parseKill(args [][]byte) (f killFilter, fault resp.Value) {
+	f.sparesItself = true
+	for i := 0; i < len(args); i += 2 {
+		if i+1 == len(args) {
+			return f, argv.ErrSyntax
+		}
+		value := args[i+1]
+		switch option := args[i]; {
+		case argv.Is(option, "ID"):
+			id, ok := keyspace.ParseInt(value)
+			if !ok || id < 1 {
+				return f, resp.Error("ERR client-id should be greater than 0")
+			}
+			f.id = uint64(id)
+		case argv.Is(option, "TYPE"):
+			if f.kind, fault = parseClientType(value); !fault.IsNone() {
+				return f, fault
+			}
+		case argv.Is(option, "ADDR"):
+			f.addr = string(value)
+		case argv.Is(option, "LADDR"):
+			f.laddr = string(value)
+		case argv.Is(option, "USER"):
+			if f.user = string(value); s.svc.users.Find(f.user) == nil {
+				return f, resp.Error("ERR No such user '" + argv.Clip(value, 128) + "'")
+			}
+		case argv.Is(option, "SKIPME"):
+			switch {
+			case argv.Is(value, "YES"):
+				f.sparesItself = true
+			case argv.Is(value, "NO"):
+				f.sparesItself = false
+			default:
+				return f, argv.ErrSyntax
+			}
+		case argv.Is(option, "MAXAGE"):
+			age, ok := keyspace.ParseInt(value)
+			if !ok {
+				return f, resp.Error("ERR maxage is not an integer or out of range")
+			}
+			if age < 1 {
+				return f, resp.Error("ERR maxage should be greater than 0")
+			}
+			f.maxAge, f.withAge = age, true
+		default:
+			return f, argv.ErrSyntax
+		}
+	}
+	return f, resp.None
+}
+
+// Reconfigures notes that the client has sent REPLICAOF, as Sentinel does. Its CLIENT KILL TYPE closes nobody from then on.
+func (s *Session) Reconfigures() { s.reconfigures = true }

@@ -1,0 +1,188 @@
+package clients
+
+import (
+	"strconv"
+	"time"
+	"unsafe"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// clientType is a value of the TYPE option of CLIENT LIST and CLIENT KILL. A replica is a client that receives a copy of all data by SYNC.
+// No client is of type master.
+type clientType uint8
+
+const (
+	typeNormal clientType = iota + 1
+	typeReplica
+	typeMaster
+	typePubSub
+)
+
+func parseClientType(arg []byte) (t clientType, fault resp.Value) {
+	switch {
+	case argv.Is(arg, "NORMAL"):
+		return typeNormal, resp.None
+	case argv.Is(arg, "SLAVE"), argv.Is(arg, "REPLICA"):
+		return typeReplica, resp.None
+	case argv.Is(arg, "MASTER"):
+		return typeMaster, resp.None
+	case argv.Is(arg, "PUBSUB"):
+		return typePubSub, resp.None
+	}
+	return 0, resp.Error("ERR Unknown client type '" + argv.Clip(arg, 128) + "'")
+}
+
+func (c *clientInfo) clientType() clientType {
+	switch flags := c.flags.Load(); {
+	case flags&flagReplica != 0:
+		return typeReplica
+	case flags&flagPubSub != 0:
+		return typePubSub
+	}
+	return typeNormal
+}
+
+// clientShow runs CLIENT INFO.
+func clientShow(s *Session, args [][]byte) resp.Value {
+	return resp.Verbatim(string(append(s.appendInfo(nil, s, args), '\n')))
+}
+
+// clientListAll runs CLIENT LIST.
+func clientListAll(s *Session, args [][]byte) resp.Value {
+	var list []*Session
+	switch {
+	case len(args) == 2:
+		list = s.svc.clients.all()
+	case len(args) == 4 && argv.Is(args[2], "TYPE"):
+		t, fault := parseClientType(args[3])
+		if !fault.IsNone() {
+			return fault
+		}
+		for _, other := range s.svc.clients.all() {
+			if other.info.clientType() == t {
+				list = append(list, other)
+			}
+		}
+	case len(args) > 3 && argv.Is(args[2], "ID"):
+		for _, arg := range args[3:] {
+			id, ok := keyspace.ParseInt(arg)
+			if !ok {
+				return resp.Error("ERR Invalid client ID")
+			}
+			if other := s.svc.clients.find(uint64(id)); other != nil {
+				list = append(list, other)
+			}
+		}
+	default:
+		return argv.ErrSyntax
+	}
+	var b []byte
+	for _, other := range list {
+		b = append(s.appendInfo(b, other, args), '\n')
+	}
+	return resp.Verbatim(string(b))
+}
+
+// appendInfo appends the line of CLIENT LIST that describes the session of. s is the session that asks, and args the command that
+// it is running; both are nil if no client asks. Fields that have no meaning in this server are 0.
+func (s *Session) appendInfo(b []byte, of *Session, args [][]byte) []byte {
+	c := &of.info
+	query, memory, argBytes := c.query.Load(), c.memory.Load(), 0
+	if of == s {
+		query += requestBytes(args)
+		memory += requestBytes(args)
+		for _, a := range args[1:] {
+			argBytes += len(a)
+		}
+	}
+	output := c.output.Load()
+	now := of.svc.mono()
+	last := "NULL"
+	if e := c.command.Load(); e != nil {
+		last = e.name
+	}
+	b = append(b, "id="...)
+	b = strconv.AppendUint(b, c.id, 10)
+	text := func(field, value string) { b = append(append(append(append(b, ' '), field...), '='), value...) }
+	number := func(field string, n int64) { text(field, strconv.FormatInt(n, 10)) }
+	text("addr", c.remote)
+	text("laddr", c.local)
+	number("fd", int64(c.fd))
+	text("name", loaded(c.name.Load(), ""))
+	number("age", int64(time.Since(c.created)/time.Second))
+	number("idle", (now-c.lastUsed.Load())/int64(time.Second))
+	text("flags", c.letters())
+	number("db", int64(c.db.Load()))
+	number("sub", int64(c.subs[byChannel].Load()))
+	number("psub", int64(c.subs[byPattern].Load()))
+	number("ssub", int64(c.subs[byShard].Load()))
+	number("multi", int64(c.multi.Load()))
+	number("qbuf", query)
+	number("qbuf-free", 0)
+	number("argv-mem", int64(argBytes))
+	number("multi-mem", c.queued.Load())
+	number("rbs", 0)
+	number("rbp", 0)
+	number("obl", 0)
+	number("oll", 0)
+	number("omem", output)
+	number("tot-mem", memory)
+	text("events", "r")
+	text("cmd", last)
+	text("user", loaded(c.user.Load(), "default"))
+	number("redir", c.redirect.Load())
+	number("resp", int64(c.proto.Load()))
+	text("lib-name", loaded(c.libName.Load(), ""))
+	text("lib-ver", loaded(c.libVer.Load(), ""))
+	return b
+}
+
+func loaded(s *string, otherwise string) string {
+	if s == nil {
+		return otherwise
+	}
+	return *s
+}
+
+// letters returns the client's flags as CLIENT LIST shows them.
+func (c *clientInfo) letters() string {
+	var b []byte
+	flags := c.flags.Load()
+	for _, l := range [...]struct {
+		letter byte
+		on     bool
+	}{
+		{'S', flags&flagReplica != 0}, {'O', flags&flagMonitor != 0}, {'P', flags&flagPubSub != 0}, {'x', c.multi.Load() >= 0}, {'b', flags&flagBlocked != 0},
+		{'t', flags&flagTracking != 0}, {'R', flags&flagBroken != 0}, {'B', flags&flagBroadcast != 0}, {'U', c.kind == overUnix}, {'e', flags&flagNoEvict != 0}, {'T', flags&flagNoTouch != 0},
+	} {
+		if l.on {
+			b = append(b, l.letter)
+		}
+	}
+	if len(b) == 0 {
+		return "N"
+	}
+	return string(b)
+}
+
+// argumentBytes returns the memory that a command's arguments take.
+func argumentBytes(args [][]byte) int {
+	n := len(args) * int(unsafe.Sizeof([]byte{}))
+	for _, a := range args {
+		n += len(a)
+	}
+	return n
+}
+
+// requestBytes returns the size of a command in the protocol's encoding.
+func requestBytes(args [][]byte) int64 {
+	digits := func(n int) int64 { return int64(len(strconv.Itoa(n))) }
+	n := 1 + digits(len(args)) + 2
+	for _, a := range args {
+		n += 1 + digits(len(a)) + 2 + int64(len(a)) + 2
+	}
+	return n
+}

@@ -1,0 +1,227 @@
+package clients
+
+import (
+	"math"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/members"
+)
+
+func TestClientLine(t *testing.T) {
+	n := startNode(t)
+	c := n.dial(t)
+	c.Want("CLIENT SETNAME me", "OK")
+	c.Want("CLIENT SETINFO lib-name go", "OK")
+	c.Want("CLIENT SETINFO lib-ver \"1 2\"", "(error) ERR lib-ver cannot contain spaces, newlines or special characters.")
+	c.Want("CLIENT SETINFO LIB-Name \"1 2\"", "(error) ERR LIB-Name cannot contain spaces, newlines or special characters.")
+	c.Want("CLIENT SETINFO nope x", "(error) ERR Unrecognized option 'nope'")
+	c.Want("SELECT 3", "OK")
+	c.Want("CLIENT NO-EVICT on", "OK")
+	c.Want("CLIENT NO-TOUCH on", "OK")
+	line := regexp.MustCompile(`^"id=\d+ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=me age=\d idle=\d flags=eT db=3 sub=0 psub=0 ssub=0 multi=-1 qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r cmd=client\|info user=default redir=-1 resp=2 lib-name=go lib-ver=\\n"$`)
+	if got := c.Say("CLIENT INFO"); !line.MatchString(got) {
+		t.Errorf("CLIENT INFO = %s", got)
+	}
+	other := n.dial(t)
+	other.Want("MULTI", "OK")
+	other.Want("SET a 1", "QUEUED")
+	c.Contains("CLIENT LIST", "name=me", "flags=x db=0", "multi=1", "cmd=set")
+	c.Contains("CLIENT LIST ID "+other.Say("CLIENT ID")[len("QUEUED"):]+" 1", "id=")
+}
+
+func TestClientKill(t *testing.T) {
+	n := startNode(t)
+	c, a, b := n.dial(t), n.dial(t), n.dial(t)
+	id := strings.TrimPrefix(a.Say("CLIENT ID"), "(integer) ")
+	c.Want("CLIENT KILL ID "+id, "(integer) 1")
+	a.wantGone()
+	c.Want("CLIENT KILL MAXAGE 100", "(integer) 0")
+	c.Want("CLIENT KILL USER default SKIPME yes", "(integer) 1")
+	b.wantGone()
+	c.Contains("INFO clients", "connected_clients:1\r\n")
+	c.Want("CLIENT KILL SKIPME no", "(integer) 1") // the answer comes, then the end
+	c.wantGone()
+}
+
+// wantGone fails unless the connection is closed.
+func (c *testClient) wantGone() {
+	c.T.Helper()
+	if got, err := c.Do([]string{"PING"}); err == nil {
+		c.T.Errorf("PING = %s on a connection that was killed", got)
+	}
+}
+
+func TestClientReply(t *testing.T) {
+	c := startNode(t).wire(t)
+	c.Send("CLIENT", "REPLY", "SKIP")
+	c.Send("PING", "unheard")
+	c.Send("PING", "heard")
+	c.Want("$ heard")
+	c.Send("CLIENT", "REPLY", "SKIP")
+	c.Send("SET", "a", "unheard")
+	c.Send("GET", "a")
+	c.Want("$ unheard")
+	c.Send("CLIENT", "REPLY", "OFF")
+	c.Send("SET", "a", "1")
+	c.Send("GET", "a")
+	c.Send("CLIENT", "REPLY", "SKIP")
+	c.Send("NOSUCH")
+	c.Send("CLIENT", "REPLY", "ON")
+	c.Want("+ OK")
+	c.Send("GET", "a")
+	c.Want("$ 1")
+}
+
+func TestClientPause(t *testing.T) {
+	n := startNode(t)
+	c, w := n.dial(t), n.wire(t)
+	c.Want("CLIENT PAUSE 100000 WRITE", "OK")
+	w.Send("SET", "a", "1")
+	w.Send("GET", "a")
+	c.Want("GET a", "(nil)")
+	c.Want("CLIENT UNPAUSE", "OK")
+	w.Want("+ OK")
+	w.Want("$ 1")
+	start := time.Now()
+	c.Want("CLIENT PAUSE 50 ALL", "OK")
+	c.Want("GET a", "\"1\"")
+	if took := time.Since(start); took < 50*time.Millisecond {
+		t.Errorf("a pause of 50 ms ended after %v", took)
+	}
+}
+
+// TestPauseWakesWhomItStops: a command that comes at the end of a pause either runs, or its session is woken.
+func TestPauseWakesWhomItStops(t *testing.T) {
+	svc := &Service{clock: members.NewClock(nil)}
+	s, e := &Session{svc: svc}, &entry{Spec: &command.Spec{}}
+	for round := range 50_000 {
+		svc.pause.set(math.MaxInt64, true)
+		var ready, now atomic.Bool
+		woken := make(chan int)
+		go func() {
+			for ready.Store(true); !now.Load(); runtime.Gosched() {
+			}
+			woken <- len(svc.pause.end(0, true))
+		}()
+		for !ready.Load() {
+			runtime.Gosched()
+		}
+		now.Store(true)
+		if stopped := svc.pause.stops(s, e); stopped != (<-woken == 1) {
+			t.Fatalf("round %d: stopped is %v, and woken not", round, stopped)
+		}
+	}
+}
+
+func TestLateCommandsInTransactions(t *testing.T) {
+	c := startNode(t).dial(t)
+	c.Want("CONFIG SET slowlog-log-slower-than 1400000", "OK")
+	c.Want("MULTI", "OK")
+	c.Want("SET a 1", "QUEUED")
+	for _, line := range []string{"DEBUG SLEEP 1.41", "DEBUG OBJECT a", "MEMORY PURGE", "CLIENT ID"} {
+		c.Want(line, "QUEUED")
+	}
+	got := c.Say("EXEC")
+	for i, part := range []string{"1) OK", "2) OK", "3) (error) ERR no such key", "4) OK", "5) (integer)"} {
+		if !strings.Contains(got, part) {
+			t.Errorf("EXEC = %s, want %q at %d", got, part, i)
+		}
+	}
+	c.Want("GET a", "\"1\"")
+	c.Contains("SLOWLOG GET", "1) \"DEBUG\"\n      2) \"SLEEP\"")
+	c.Want("SLOWLOG LEN", "(integer) 1")
+	c.Want("WATCH a", "OK")
+	c.Want("SET a 2", "OK")
+	c.Want("MULTI", "OK")
+	c.Want("SET a 3", "QUEUED")
+	c.Want("EXEC", "(nil)")
+	c.Contains("INFO commandstats", "cmdstat_set:calls=2,", "cmdstat_debug:calls=2,", "cmdstat_exec:calls=2,")
+}
+
+func TestInfo(t *testing.T) {
+	n := startNode(t)
+	c := n.dial(t)
+	c.Want("MSET a 1 b 2", "OK")
+	c.Want("SET c 3 EX 100", "OK")
+	c.Want("GET c", "\"3\"")
+	c.Say("GET a b")
+	c.Say("NOSUCH")
+	c.Contains("INFO", "# Server\r\nredis_version:7.0.15", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\n", "# Raft\r\nnode_id:", "# Revisions\r\nrevision_current:2\r\n")
+	if strings.Contains(c.Say("INFO"), "cmdstat_") {
+		t.Error("INFO shows commandstats without being asked")
+	}
+	got := c.Say("INFO Commandstats ERRORSTATS nope latencystats")
+	for _, want := range []string{`cmdstat_mset:calls=1,usec=\d+,usec_per_call=[\d.]+,rejected_calls=0,failed_calls=0`, `cmdstat_get:calls=1,.*rejected_calls=1`, `errorstat_ERR:count=2\D`, `latency_percentiles_usec_get:p50=[\d.]+,p99=[\d.]+,p99.9=`} {
+		if !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("INFO = %s, want %s", got, want)
+		}
+	}
+	if strings.Count(c.Say("INFO cpu everything default"), "# CPU") != 1 {
+		t.Error("INFO shows a section twice")
+	}
+	c.Want("CONFIG RESETSTAT", "OK")
+	c.Contains("INFO stats", "total_error_replies:0\r\n")
+	c.Want("INFO nope", "\"\"")
+}
+
+func TestMonitor(t *testing.T) {
+	n := startNode(t)
+	m := n.wire(t)
+	m.Send("MONITOR")
+	m.Want("+ OK")
+	other := n.wire(t)
+	for _, args := range [][]string{{"SET", "a\n\"\x01", "1"}, {"CONFIG", "GET", "unseen"}, {"MULTI"}, {"GET", "a"}, {"EXEC"}, {"MULTI"}, {"NOSUCH"}, {"EXEC"}, {"HELLO", "2", "AUTH", "u", "p"}, {"AUTH", "p"}} {
+		other.Send(args...)
+	}
+	for _, want := range []string{`"SET" "a\n\"\x01" "1"`, `"MULTI"`, `"GET" "a"`, `"EXEC"`, `"MULTI"`, `"EXEC"`, `"HELLO" "2" "AUTH" "(redacted)" "(redacted)"`, `"AUTH" "(redacted)"`} {
+		r, err := m.Read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if at := regexp.MustCompile(`^\d+\.\d{6} \[0 127\.0\.0\.1:\d+\] `).FindString(r.Text); at == "" || r.Text[len(at):] != want {
+			t.Errorf("MONITOR shows %s, want %s", r.Text, want)
+		}
+	}
+	m.Send("RESET")
+	m.Want("+ RESET")
+	other.Send("SET", "b", "1")
+	m.Send("PING", "quiet")
+	m.Want("$ quiet")
+}
+
+// TestPasswordTakenAway: a client that connected while there was one is served without it as well.
+func TestPasswordTakenAway(t *testing.T) {
+	n := startNode(t, "--requirepass", "secret")
+	c, other := n.wire(t), n.wire(t)
+	c.Send("AUTH", "secret")
+	c.Want("+ OK")
+	other.Send("PING")
+	other.Want("- NOAUTH Authentication required.")
+	c.Send("CONFIG", "SET", "requirepass", "")
+	c.Want("+ OK")
+	other.Send("PING")
+	other.Want("+ PONG")
+}
+
+// TestMonitorThatNeverReads: what others do is not kept without a bound for a monitor that does not read.
+func TestMonitorThatNeverReads(t *testing.T) {
+	t.Parallel()
+	const line = 1 << 20
+	n := startNode(t)
+	c, m := n.dial(t), n.wire(t)
+	m.Send("MONITOR")
+	m.Want("+ OK")
+	echo := "ECHO " + strings.Repeat("x", line)
+	for range 2 * unsentMax / line {
+		c.Say(echo)
+	}
+	if kept := c.Field("clients", "client_recent_max_output_buffer"); kept > unsentMax+2*line {
+		t.Errorf("%d bytes are kept for a monitor that reads nothing", kept)
+	}
+}

@@ -1,0 +1,201 @@
+package clients
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/interest"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Errors of CLIENT TRACKING and CLIENT CACHING.
+var (
+	errTwoRedirects  = resp.Error("ERR A client can only redirect to a single other client")
+	errNoRedirect    = resp.Error("ERR The client ID you want redirect to does not exist")
+	errPrefixes      = resp.Error("ERR PREFIX option requires BCAST mode to be enabled")
+	errBroadcastMode = resp.Error("ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.")
+	errBroadcastOpts = resp.Error("ERR OPTIN and OPTOUT are not compatible with BCAST")
+	errBothOpts      = resp.Error("ERR You can't specify both OPTIN mode and OPTOUT mode")
+	errOptMode       = resp.Error("ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.")
+	errNotOpting     = resp.Error("ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
+	errNotOptIn      = resp.Error("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
+	errNotOptOut     = resp.Error("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
+)
+
+// trackingOptions holds the options of CLIENT TRACKING.
+type trackingOptions struct {
+	redirect          uint64
+	broadcast, noLoop bool
+	optIn, optOut     bool
+	prefixes          []string
+}
+
+func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, fault resp.Value) {
+	for i := 0; i < len(args); i++ {
+		switch left := len(args) - i - 1; {
+		case argv.Is(args[i], "REDIRECT") && left >= 1:
+			if i++; o.redirect != 0 {
+				return o, errTwoRedirects
+			}
+			id, ok := keyspace.ParseInt(args[i])
+			if !ok {
+				return o, argv.ErrNotInteger
+			}
+			if s.svc.clients.find(uint64(id)) == nil {
+				return o, errNoRedirect
+			}
+			o.redirect = uint64(id)
+		case argv.Is(args[i], "BCAST"):
+			o.broadcast = true
+		case argv.Is(args[i], "OPTIN"):
+			o.optIn = true
+		case argv.Is(args[i], "OPTOUT"):
+			o.optOut = true
+		case argv.Is(args[i], "NOLOOP"):
+			o.noLoop = true
+		case argv.Is(args[i], "PREFIX") && left >= 1:
+			i++
+			o.prefixes = append(o.prefixes, string(args[i]))
+		default:
+			return o, argv.ErrSyntax
+		}
+	}
+	return o, resp.None
+}
+
+// refusal returns an error reply if the options contradict each other, or the options of the client's tracking so far, and None otherwise. c is nil
+// if the client does not use tracking yet.
+func (o *trackingOptions) refusal(c *cache) resp.Value {
+	switch {
+	case !o.broadcast && len(o.prefixes) > 0:
+		return errPrefixes
+	case c != nil && c.Broadcast() != o.broadcast:
+		return errBroadcastMode
+	case o.broadcast && (o.optIn || o.optOut):
+		return errBroadcastOpts
+	case o.optIn && o.optOut:
+		return errBothOpts
+	case c != nil && (o.optIn && c.opt == optOut || o.optOut && c.opt == optIn):
+		return errOptMode
+	}
+	for i, prefix := range o.prefixes {
+		if c != nil {
+			if other, found := interest.Overlap(prefix, c.Prefixes()); found {
+				return overlapping(prefix, "an existing", other)
+			}
+		}
+		if other, found := interest.Overlap(prefix, o.prefixes[i+1:]); found {
+			return overlapping(prefix, "another provided", other)
+		}
+	}
+	return resp.None
+}
+
+func overlapping(prefix, kind, other string) resp.Value {
+	return resp.Error("ERR Prefix '" + prefix + "' overlaps with " + kind + " prefix '" + other + "'. Prefixes for a single client must not overlap.")
+}
+
+func clientTracking(s *Session, args [][]byte) resp.Value {
+	o, fault := s.trackingOptions(args[3:])
+	if !fault.IsNone() {
+		return fault
+	}
+	on, ok := onOff(args[2])
+	if !ok {
+		return argv.ErrSyntax
+	}
+	if !on {
+		s.endCache()
+		return resp.OK()
+	}
+	if fault := o.refusal(s.cache); !fault.IsNone() {
+		return fault
+	}
+	if o.broadcast && len(o.prefixes) == 0 {
+		o.prefixes = []string{""}
+	}
+	s.track(&o)
+	return resp.OK()
+}
+
+// track turns on tracking for the session's client, or changes its options.
+func (s *Session) track(o *trackingOptions) {
+	if s.cache == nil {
+		s.cache = &cache{Cache: s.svc.hub.caches.Join(s)}
+	}
+	c := s.cache
+	s.svc.hub.caches.Set(c.Cache, o.broadcast, o.noLoop, o.prefixes)
+	c.redirect, c.broken, c.opt = o.redirect, false, optNone
+	if o.optIn {
+		c.opt = optIn
+	}
+	if o.optOut {
+		c.opt = optOut
+	}
+	if c.opt == optNone {
+		c.next = choseNothing
+	}
+	s.setFlag(flagTracking, true)
+	s.setFlag(flagBroadcast, o.broadcast)
+	s.setFlag(flagBroken, false)
+	s.info.redirect.Store(int64(o.redirect))
+}
+
+// clientCaching is CLIENT CACHING. It says whether to track the keys that the next command reads, if the client chose OPTIN or OPTOUT.
+func clientCaching(s *Session, args [][]byte) resp.Value {
+	c := s.cache
+	yes, no := argv.Is(args[2], "YES"), argv.Is(args[2], "NO")
+	switch {
+	case c == nil:
+		return errNotOpting
+	case !yes && !no:
+		return argv.ErrSyntax
+	case yes && c.opt != optIn:
+		return errNotOptIn
+	case no && c.opt != optOut:
+		return errNotOptOut
+	}
+	c.next = choseNo
+	if yes {
+		c.next = choseYes
+	}
+	return resp.OK()
+}
+
+func clientGetRedir(s *Session, _ [][]byte) resp.Value {
+	if s.cache == nil {
+		return resp.Int(-1)
+	}
+	return resp.Int(int64(s.cache.redirect))
+}
+
+func clientTrackingInfo(s *Session, _ [][]byte) resp.Value {
+	redirect := clientGetRedir(s, nil)
+	var flags, prefixes []resp.Value
+	flag := func(name string, set bool) {
+		if set {
+			flags = append(flags, resp.BulkString(name))
+		}
+	}
+	c := s.cache
+	flag("off", c == nil)
+	flag("on", c != nil)
+	if c != nil {
+		flag("bcast", c.Broadcast())
+		flag("optin", c.opt == optIn)
+		flag("caching-yes", c.next == choseYes)
+		flag("optout", c.opt == optOut)
+		flag("caching-no", c.next == choseNo)
+		flag("noloop", c.NoLoop())
+		flag("broken_redirect", c.broken)
+		for _, prefix := range slices.Sorted(slices.Values(c.Prefixes())) {
+			prefixes = append(prefixes, resp.BulkString(prefix))
+		}
+	}
+	return resp.Map(
+		resp.BulkString("flags"), resp.Set(flags...),
+		resp.BulkString("redirect"), redirect,
+		resp.BulkString("prefixes"), resp.Array(prefixes...),
+	)
+}

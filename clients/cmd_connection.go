@@ -1,0 +1,206 @@
+package clients
+
+import (
+	"math"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// connectionCommands declares the commands about the connection itself.
+func connectionCommands() []sessionCommand {
+	const always = command.Fast | command.NoScript | command.Loading | command.Stale | command.AllowBusy | command.NoAuth
+	const quick = command.Fast | command.Loading | command.Stale
+	return []sessionCommand{
+		{Spec: declare.Spec("PING", "[message]", "Returns the server's liveliness response.", "1.0.0", "connection", command.AtLeast(1), command.Fast|command.Immediate, acl.Connection), Run: ping},
+		{Spec: declare.Spec("ECHO", "message", "Returns the given string.", "1.0.0", "connection", command.Exactly(2), quick|command.Immediate, acl.Connection), Run: echo},
+		{Spec: declare.Spec("AUTH", "[username] password", "Authenticates the connection.", "1.0.0", "connection", command.AtLeast(2), always|command.SkipSlowlog, acl.Connection), Run: auth},
+		{Spec: declare.Spec("HELLO", "[protover [AUTH username password] [SETNAME clientname]]", "Handshakes with the server.", "6.0.0", "connection", command.AtLeast(1), always|command.SkipSlowlog, acl.Connection), Run: hello},
+		{Spec: declare.Spec("QUIT", "", "Closes the connection.", "1.0.0", "connection", command.AtLeast(1), always, acl.Connection), Run: quit},
+		{Spec: declare.Spec("RESET", "", "Resets the connection.", "6.2.0", "connection", command.Exactly(1), always, acl.Connection), Run: reset},
+		{Spec: declare.Spec("SELECT", "index", "Changes the selected database.", "1.0.0", "connection", command.Exactly(2), quick|command.Immediate, acl.Connection), Run: selectDB},
+		{Spec: declare.Spec("READONLY", "", "Makes the connection's reads local and possibly stale.", "3.0.0", "cluster", command.Exactly(1), quick, acl.Connection), Run: readOnly},
+		{Spec: declare.Spec("READWRITE", "", "Makes the connection's reads linearizable again.", "3.0.0", "cluster", command.Exactly(1), quick, acl.Connection), Run: readWrite},
+	}
+}
+
+func ping(s *Session, args [][]byte) resp.Value {
+	if s.proto == resp.RESP2 && s.listens() && len(args) <= 2 { // in RESP2, a subscriber expects every reply in the form of a message
+		text := resp.BulkString("")
+		if len(args) == 2 {
+			text = resp.Bulk(args[1])
+		}
+		return resp.Array(resp.BulkString("pong"), text)
+	}
+	switch len(args) {
+	case 1:
+		return resp.Simple("PONG")
+	case 2:
+		return resp.Bulk(args[1])
+	}
+	return command.WrongArity("ping")
+}
+
+func echo(_ *Session, args [][]byte) resp.Value { return resp.Bulk(args[1]) }
+
+func auth(s *Session, args [][]byte) resp.Value {
+	if len(args) > 3 {
+		return resp.Error("ERR syntax error")
+	}
+	user := acl.Default
+	if len(args) == 3 {
+		user = string(args[1])
+	} else if s.svc.users.Default().NoPass {
+		return resp.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+	}
+	if !s.login(user, args[len(args)-1], "AUTH") {
+		return wrongPassword
+	}
+	return resp.OK()
+}
+
+var wrongPassword = resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
+
+// login logs the session in if the password is right, and reports whether it is. how names the command that sent the password, for ACL LOG.
+func (s *Session) login(user string, password []byte, how string) bool {
+	svc := s.svc
+	if a := svc.users.Own(user, password); a != nil {
+		s.logIn(a)
+		return true
+	}
+	if a := svc.users.Find(user); a != nil {
+		if u := a.User(); u != nil && u.Admits(password) {
+			s.logIn(a)
+			return true
+		}
+	}
+	if user != accounts.MembersUser { // no attack: another member may know the members' key before this node does
+		svc.stats.WrongPasswords.Note(svc.log, s.conn.Remote(), svc.mono())
+		s.noteRefusal("auth", "toplevel", how, user)
+	}
+	return false
+}
+
+func hello(s *Session, args [][]byte) resp.Value {
+	proto := s.proto
+	if len(args) > 1 {
+		n, ok := keyspace.ParseInt(args[1])
+		if !ok {
+			return resp.Error("ERR Protocol version is not an integer or out of range")
+		}
+		if n < int64(resp.RESP2) || n > int64(resp.RESP3) {
+			return resp.Error("NOPROTO unsupported protocol version")
+		}
+		proto = resp.Protocol(n)
+		if fault := s.helloOptions(args[2:]); !fault.IsNone() {
+			return fault
+		}
+	}
+	if !s.authenticated && !s.svc.users.Open() {
+		return resp.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+	}
+	s.proto = proto
+	s.info.proto.Store(int32(proto))
+	mode, role := s.svc.node.Role()
+	return resp.Map(
+		resp.BulkString("server"), resp.BulkString("redis"),
+		resp.BulkString("version"), resp.BulkString(declare.RedisVersion),
+		resp.BulkString("proto"), resp.Int(int64(proto)),
+		resp.BulkString("id"), resp.Int(int64(s.info.id)),
+		resp.BulkString("mode"), resp.BulkString(mode),
+		resp.BulkString("role"), resp.BulkString(role),
+		resp.BulkString("modules"), resp.Array(),
+	)
+}
+
+// helloOptions carries out the options of HELLO. As in Redis, an option stays in force if a later one is wrong.
+func (s *Session) helloOptions(args [][]byte) (fault resp.Value) {
+	for i := 0; i < len(args); i++ {
+		word, left := args[i], len(args)-i-1
+		switch {
+		case argv.Is(word, "AUTH") && left >= 2:
+			if !s.login(string(args[i+1]), args[i+2], "HELLO") {
+				return wrongPassword
+			}
+			i += 2
+		case argv.Is(word, "SETNAME") && left >= 1:
+			name := string(args[i+1])
+			if !validName(name) {
+				return invalidName
+			}
+			s.info.name.Store(&name)
+			i++
+		default:
+			return resp.Error("ERR Syntax error in HELLO option '" + argv.Clip(word, 128) + "'")
+		}
+	}
+	return resp.None
+}
+
+var invalidName = resp.Error("ERR Client names cannot contain spaces, newlines or special characters.")
+
+// validName reports whether a client may have this name. CLIENT LIST needs names without spaces and line breaks.
+func validName(name string) bool {
+	for i := range len(name) {
+		if name[i] < '!' || name[i] > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+func quit(s *Session, _ [][]byte) resp.Value {
+	s.closing = true
+	return resp.OK()
+}
+
+// reset returns the connection to its state after connecting.
+func reset(s *Session, _ [][]byte) resp.Value {
+	s.endMulti()
+	s.endMonitor()
+	s.unsubscribeAll()
+	s.endCache()
+	s.db, s.proto, s.mode = 0, resp.RESP2, replyOn
+	s.stale = s.svc.conf.String("read-consistency") == "stale"
+	s.noTouch = false
+	s.info.db.Store(0)
+	s.info.proto.Store(int32(resp.RESP2))
+	s.info.name.Store(nil)
+	s.logOut()
+	return resp.Simple("RESET")
+}
+
+func selectDB(s *Session, args [][]byte) resp.Value {
+	n, ok := keyspace.ParseInt(args[1])
+	switch {
+	case !ok:
+		return argv.ErrNotInteger
+	case n < math.MinInt32 || n > math.MaxInt32:
+		return resp.Error("ERR value is out of range, value must between -2147483648 and 2147483647")
+	case n < 0 || n >= s.svc.conf.Int("databases"):
+		return resp.Error("ERR DB index is out of range")
+	}
+	s.selects(uint32(n))
+	return resp.OK()
+}
+
+// selects makes db the session's database.
+func (s *Session) selects(db uint32) {
+	s.db = db
+	s.info.db.Store(db)
+}
+
+func readOnly(s *Session, _ [][]byte) resp.Value {
+	s.stale = true
+	return resp.OK()
+}
+
+func readWrite(s *Session, _ [][]byte) resp.Value {
+	s.stale = false
+	return resp.OK()
+}

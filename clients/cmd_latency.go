@@ -1,0 +1,131 @@
+package clients
+
+import (
+	"strings"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+func latencyCommands() []sessionCommand {
+	const flags = declare.Operator | declare.Anytime
+	one := func(policy, name, syntax, summary, since string, arity command.Arity, f run) sessionCommand {
+		c := declare.Node(name, syntax, summary, since, arity, flags, 0, f)
+		if policy == "response_policy:special" {
+			c = declare.Hinted("nondeterministic_output", c)
+		}
+		return declare.Hinted(policy, declare.Hinted("request_policy:all_nodes", c))
+	}
+	const special, succeed = "response_policy:special", "response_policy:all_succeeded"
+	return []sessionCommand{declare.Node("LATENCY", "", "A container for latency diagnostics commands.", "2.8.13", command.AtLeast(2), 0, 0, nil,
+		one(special, "DOCTOR", "", "Returns a human-readable latency analysis report.", "2.8.13", command.Exactly(2), latencyDoctor),
+		one(special, "GRAPH", "event", "Returns a latency graph for an event.", "2.8.13", command.Exactly(3), latencyGraph),
+		declare.Help[*Session]("2.8.13", "LATENCY", 0,
+			"DOCTOR",
+			"    Return a human readable latency analysis report.",
+			"GRAPH <event>",
+			"    Return an ASCII latency graph for the <event> class.",
+			"HISTORY <event>",
+			"    Return time-latency samples for the <event> class.",
+			"LATEST",
+			"    Return the latest latency samples for all events.",
+			"RESET [<event> ...]",
+			"    Reset latency data of one or more <event> classes.",
+			"    (default: reset all data for all event classes)",
+			"HISTOGRAM [COMMAND ...]",
+			"    Return a cumulative distribution of latencies in the format of a histogram for the specified command names.",
+			"    If no commands are specified then all histograms are replied."),
+		declare.Costing("O(N) where N is the number of commands with latency information being retrieved.",
+			one(special, "HISTOGRAM", "[command [command ...]]", "Returns the cumulative distribution of latencies of a subset or all commands.", "7.0.0", command.AtLeast(2), latencyHistogram)),
+		one(special, "HISTORY", "event", "Returns timestamp-latency samples for an event.", "2.8.13", command.Exactly(3), latencyHistory),
+		one(special, "LATEST", "", "Returns the latest latency samples for all events.", "2.8.13", command.Exactly(2), latencyLatest),
+		one(succeed, "RESET", "[event [event ...]]", "Resets the latency data for one or more events.", "2.8.13", command.AtLeast(2), latencyReset),
+	)}
+}
+
+func latencyReset(s *Session, args [][]byte) resp.Value {
+	var names []string
+	for _, arg := range args[2:] {
+		names = append(names, string(arg))
+	}
+	return resp.Int(int64(s.svc.latency.Reset(names)))
+}
+
+func latencyHistory(s *Session, args [][]byte) resp.Value {
+	ev, _ := s.svc.latency.Event(string(args[2]))
+	list := make([]resp.Value, len(ev.Samples))
+	for i, sample := range ev.Samples {
+		list[i] = resp.Array(resp.Int(sample.At), resp.Int(sample.Millis))
+	}
+	return resp.Array(list...)
+}
+
+func latencyLatest(s *Session, _ [][]byte) resp.Value {
+	var list []resp.Value
+	for _, name := range s.svc.latency.Events() {
+		ev, ok := s.svc.latency.Event(name)
+		if !ok {
+			continue
+		}
+		last := ev.Samples[len(ev.Samples)-1]
+		list = append(list, resp.Array(resp.BulkString(name), resp.Int(last.At), resp.Int(last.Millis), resp.Int(ev.Max)))
+	}
+	return resp.Array(list...)
+}
+
+func latencyGraph(s *Session, args [][]byte) resp.Value {
+	name := string(args[2])
+	ev, ok := s.svc.latency.Event(name)
+	if !ok {
+		return resp.Error("ERR No samples available for event '" + argv.Clip(args[2], 128) + "'")
+	}
+	return resp.Verbatim(ev.Graph(name))
+}
+
+func latencyDoctor(s *Session, _ [][]byte) resp.Value { return resp.Verbatim(s.svc.latency.Report()) }
+
+// latencyHistogram shows the histograms of the named commands, or of all. The name of a container command, such as CONFIG, also selects its subcommands.
+func latencyHistogram(s *Session, args [][]byte) resp.Value {
+	var pairs []resp.Value
+	show := func(e *entry) {
+		d, ok := e.stats.Latency.Read()
+		if !ok {
+			return
+		}
+		var buckets []resp.Value
+		d.Cumulative(func(micros int64, runs uint64) { buckets = append(buckets, resp.Int(micros), resp.Int(int64(runs))) })
+		pairs = append(pairs, resp.BulkString(e.name),
+			resp.Map(resp.BulkString("calls"), resp.Int(int64(d.Total)), resp.BulkString("histogram_usec"), resp.Map(buckets...)))
+	}
+	if len(args) == 2 {
+		for _, e := range s.svc.sortedEntries() {
+			show(e)
+		}
+	}
+	for _, arg := range args[2:] {
+		for _, e := range s.svc.named(string(arg)) {
+			show(e)
+		}
+	}
+	return resp.Map(pairs...)
+}
+
+// named returns a command and its subcommands, or one subcommand for a name such as "config|set". It returns nil if there is no such command.
+func (svc *Service) named(name string) []*entry {
+	container, sub, _ := strings.Cut(name, "|")
+	e := svc.entries[strings.ToUpper(container)]
+	if e == nil || e.Flags&command.Internal != 0 {
+		return nil
+	}
+	if sub == "" {
+		return append([]*entry{e}, e.sub...)
+	}
+	for _, child := range e.sub {
+		if strings.EqualFold(child.Name, sub) {
+			return []*entry{child}
+		}
+	}
+	return nil
+}

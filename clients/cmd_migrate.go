@@ -1,0 +1,292 @@
+package clients
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// MIGRATE sends keys to another server as RESTOREs, and then deletes them here:
+//
+//	dump of k as of revision 7 -- RESTORE k -- +OK -- an entry of the log: if k is still as of 7, DEL k
+//
+// Clients may write to the keys meanwhile. A key that was written stays here with its new value. The other server has the old value, and the reply says so. MIGRATE does not
+// send the key again, because clients may already use it on the other server.
+
+const (
+	migrateMax    = 64          // MIGRATEs at a time on this node; each has a key in memory, and waits for another server
+	migrateWithin = time.Second // the timeout if the client's is 0 or less
+)
+
+func migrateCommands() []sessionCommand {
+	keys := command.KeysBy(migratedKeys).As("RW access delete")
+	keys.First, keys.Last, keys.Step = 3, 3, 1
+	keys = keys.With(
+		command.KeySpec{Access: "RW access delete", Index: 3},
+		command.KeySpec{Access: "RW access delete incomplete", Keyword: "KEYS", From: -2, Last: -1})
+	migrate := declare.Costing("This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the target instance. See the pages of these commands for time complexity. Also an O(N) data transfer between the two instances is performed.",
+		declare.Grouped("generic", declare.Hinted("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
+			"Atomically transfer a key from a Redis instance to another one.", "2.6.0", command.AtLeast(6), command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, migrate))))
+	migrate.Keys = keys
+	restore := declare.Grouped("generic", declare.Node("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "An internal command for migrating keys in a cluster.", "3.0.0",
+		command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, restoreAsking))
+	restore.Keys = command.KeyAt(1).As("OW update")
+	return []sessionCommand{migrate, restore}
+}
+
+// restoreAsking runs RESTORE-ASKING as a RESTORE. Nodes of Redis Cluster send it when they move keys to another server.
+func restoreAsking(s *Session, args [][]byte) resp.Value {
+	restore := s.svc.table.Lookup([]byte("RESTORE"))
+	if s.exec != nil {
+		return resp.Error("ERR RESTORE-ASKING is not for transactions; use RESTORE")
+	}
+	args[0] = []byte(restore.Name)
+	e := s.svc.bySpec[restore]
+	if refusal := s.refuse(e, args); !refusal.IsNone() {
+		return refusal
+	}
+	s.stageCommand(e, args)
+	return resp.None
+}
+
+// migratedKeys returns the positions of the keys in args: the key argument, or the arguments after KEYS if the key argument is empty.
+func migratedKeys(args [][]byte) (at []int) {
+	if len(args) > 3 && len(args[3]) > 0 {
+		return []int{3}
+	}
+	for i := 6; i < len(args); i++ {
+		switch {
+		case argv.Is(args[i], "AUTH"):
+			i++
+		case argv.Is(args[i], "AUTH2"):
+			i += 2
+		case argv.Is(args[i], "KEYS"):
+			for i++; i < len(args); i++ {
+				at = append(at, i)
+			}
+		}
+	}
+	return at
+}
+
+// hideMigrated calls hide with the positions of the user name and the password in MIGRATE's arguments.
+func hideMigrated(args [][]byte, hide func(i int)) {
+	for i := 6; i < len(args) && !argv.Is(args[i], "KEYS"); i++ {
+		switch left := len(args) - i - 1; {
+		case argv.Is(args[i], "AUTH") && left >= 1:
+			hide(i + 1)
+			i++
+		case argv.Is(args[i], "AUTH2") && left >= 2:
+			hide(i + 1)
+			hide(i + 2)
+			i += 2
+		}
+	}
+}
+
+// migration is a parsed MIGRATE.
+type migration struct {
+	client.Target
+	copies  bool // COPY: the keys are not deleted here
+	replace bool
+	keys    [][]byte
+}
+
+func parseMigration(args [][]byte) (m migration, fault resp.Value) {
+	m.Address = net.JoinHostPort(string(args[1]), string(args[2]))
+	m.keys = [][]byte{args[3]}
+	for i := 6; i < len(args); i++ {
+		left := len(args) - i - 1
+		switch {
+		case argv.Is(args[i], "COPY"):
+			m.copies = true
+		case argv.Is(args[i], "REPLACE"):
+			m.replace = true
+		case argv.Is(args[i], "AUTH") && left >= 1:
+			m.Password = string(args[i+1])
+			i++
+		case argv.Is(args[i], "AUTH2") && left >= 2:
+			m.User, m.Password = string(args[i+1]), string(args[i+2])
+			i += 2
+		case argv.Is(args[i], "KEYS"):
+			if len(args[3]) > 0 {
+				return m, resp.Error("ERR When using MIGRATE KEYS option, the key argument must be set to the empty string")
+			}
+			m.keys = args[i+1:]
+			i = len(args)
+		default:
+			return m, argv.ErrSyntax
+		}
+	}
+	timeout, ok := keyspace.ParseInt(args[5])
+	db, ok2 := keyspace.ParseInt(args[4])
+	if !ok || !ok2 {
+		return m, argv.ErrNotInteger
+	}
+	m.DB, m.Within = db, time.Duration(min(timeout, int64(time.Hour/time.Millisecond)))*time.Millisecond
+	if timeout <= 0 {
+		m.Within = migrateWithin
+	}
+	return m, resp.None
+}
+
+func migrate(s *Session, args [][]byte) resp.Value {
+	m, fault := parseMigration(argv.Clone(args))
+	if !fault.IsNone() {
+		return fault
+	}
+	db, moves := s.db, &s.svc.moves
+	if moves.Add(1) > migrateMax {
+		moves.Add(-1)
+		return resp.Error("BUSY " + strconv.Itoa(migrateMax) + " other clients of this node move keys; try again")
+	}
+	return s.laterBy(func(fn func()) { go fn() }, func() resp.Value {
+		defer moves.Add(-1)
+		return s.migrate(&m, db)
+	})
+}
+
+// dumped is a key that was read to be sent.
+type dumped struct {
+	guard   sm.Guard
+	payload []byte // nil if the key does not exist
+	ttl     int64  // milliseconds; 0 if the key does not expire
+}
+
+// migrate reads and sends one key after the other, so that only one is in memory at a time. The replies are read after the last key.
+func (s *Session) migrate(m *migration, db uint32) resp.Value {
+	if s.svc.writer.AwaitReadIndex() != nil {
+		return commit.NoQuorum
+	}
+	var to *client.Mover
+	var sent []sm.Guard
+	for _, key := range m.keys {
+		d, fault := s.dump(db, key)
+		if !fault.IsNone() {
+			return fault
+		}
+		if d.payload == nil {
+			continue
+		}
+		if to == nil {
+			var err error
+			if to, err = client.Move(m.Target); err != nil {
+				return migrateFault(err)
+			}
+			defer to.Close()
+		}
+		if err := to.Restore(d.guard.Key, d.payload, d.ttl, m.replace); err != nil {
+			return s.migrated(m, to, sent, err) // the keys before this one may have arrived
+		}
+		sent = append(sent, d.guard)
+	}
+	if to == nil {
+		return resp.Simple("NOKEY")
+	}
+	return s.migrated(m, to, sent, to.Flush())
+}
+
+// dump reads a key, and makes a guard that fails if the key changes later.
+func (s *Session) dump(db uint32, key []byte) (d dumped, fault resp.Value) {
+	op := readOp{s: s, db: db, proto: resp.RESP2}
+	op.run = func(view *keyspace.View) resp.Value {
+		d = dumped{}
+		it, ok := view.Lookup(key)
+		if !ok {
+			return resp.OK()
+		}
+		d.guard = sm.Guard{DB: db, Key: key, Rev: it.Mod, Exact: true} // before Dump, which may release the lock for moments: a write in between has to fail the guard
+		if ttl := view.TTL(it); ttl >= 0 {
+			d.ttl = max(ttl, 1)
+		}
+		d.payload, _ = view.Dump(key)
+		return resp.OK()
+	}
+	if reply := s.svc.readSlowly(&op, resp.RESP2); reply[0] == '-' {
+		return d, resp.Raw(reply)
+	}
+	return d, resp.None
+}
+
+// migrated reads the replies to the keys in sent, and deletes the keys here that the other server has accepted. err is the error of sending, or nil.
+func (s *Session) migrated(m *migration, to *client.Mover, sent []sm.Guard, err error) resp.Value {
+	var arrived []sm.Guard
+	fault := resp.None
+	for _, guard := range sent {
+		_, readErr := to.Receive()
+		if readErr != nil && !client.Refused(readErr) {
+			err = cmp.Or(err, readErr)
+			break
+		}
+		if readErr == nil {
+			arrived = append(arrived, guard)
+		} else if fault.IsNone() {
+			fault = resp.Error("ERR Target instance replied with error: " + words.OneLine(readErr.Error()))
+		}
+	}
+	changed := 0
+	if !m.copies {
+		var lost error
+		if changed, lost = s.svc.deleteUnchanged(s.clientName(), arrived); lost != nil {
+			return resp.Error("TIMEOUT outcome unknown: the other server has the keys, and they may still be here")
+		}
+	}
+	switch {
+	case !fault.IsNone():
+		return fault
+	case err != nil:
+		return migrateFault(err)
+	case changed > 0:
+		return resp.Error("ERR " + strconv.Itoa(changed) + " of the keys were written here while they were sent: they stay, and the other server has them as they were before")
+	}
+	return resp.OK()
+}
+
+func migrateFault(err error) resp.Value {
+	var refused client.Refusal
+	if errors.As(err, &refused) {
+		return resp.Error("ERR Target instance replied with error: " + words.OneLine(string(refused)))
+	}
+	doing := "reading"
+	var op *net.OpError
+	if errors.As(err, &op) && op.Op != "read" {
+		doing = "writing"
+	}
+	return resp.Error("IOERR error or timeout " + doing + " to target instance: " + words.OneLine(err.Error()))
+}
+
+// deleteUnchanged deletes the keys that have not changed since their guards were made, each in a request of its own. It returns the number of keys that have changed.
+// After an error it is unknown whether some keys were deleted.
+func (svc *Service) deleteUnchanged(client string, guards []sm.Guard) (changed int, err error) {
+	type outcome struct{ changed, failed bool }
+	outcomes := make(chan outcome, len(guards))
+	for _, g := range guards {
+		body := sm.AppendMulti(nil, []sm.Guard{g}, []sm.Op{{DB: g.DB, Args: [][]byte{[]byte("DEL"), g.Key}}})
+		done := func(reply []byte, failed bool) {
+			outcomes <- outcome{changed: !failed && string(reply) == "*-1\r\n", failed: failed}
+		}
+		svc.writer.SubmitEncoded(client, len(body), func(dst []byte) []byte { return append(dst, body...) }, done)
+	}
+	for range guards {
+		switch o := <-outcomes; {
+		case o.failed:
+			err = commit.ErrUndecided
+		case o.changed:
+			changed++
+		}
+	}
+	return changed, err
+}

@@ -1,0 +1,121 @@
+package clients
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/resp/words"
+)
+
+func monitorCommands() []sessionCommand {
+	return []sessionCommand{declare.Costing("", declare.Node("MONITOR", "", "Listens for all requests received by the server in real-time.", "1.0.0", command.Exactly(1), declare.Operator|declare.Anytime, 0, monitor))}
+}
+
+// monitors are the sessions that see every command of this node. While there are none, a command only reads count.
+type monitors struct {
+	count atomic.Int32
+	mu    sync.Mutex
+	all   []*Session
+}
+
+// add makes s a monitor. It does nothing if s is one already.
+func (m *monitors) add(s *Session) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, other := range m.all {
+		if other == s {
+			return
+		}
+	}
+	m.all = append(m.all, s)
+	m.count.Store(int32(len(m.all)))
+}
+
+// remove takes s out of the monitors, if it is one.
+func (m *monitors) remove(s *Session) {
+	if m.count.Load() == 0 {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for i, other := range m.all {
+		if other == s {
+			m.all = append(append([]*Session(nil), m.all[:i]...), m.all[i+1:]...)
+			m.count.Store(int32(len(m.all)))
+			return
+		}
+	}
+}
+
+// list returns the monitors. The slice stays as it is: add only writes behind its end, and remove makes a copy.
+func (m *monitors) list() []*Session {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.all[:len(m.all):len(m.all)]
+}
+
+func monitor(s *Session, _ [][]byte) resp.Value {
+	if s.exec != nil {
+		return resp.Error("ERR MONITOR isn't allowed for DENY BLOCKING client")
+	}
+	s.setFlag(flagMonitor, true)
+	s.svc.monitors.add(s)
+	return resp.OK()
+}
+
+// endMonitor ends MONITOR for the session. RESET and the end of the connection call it.
+func (s *Session) endMonitor() {
+	s.setFlag(flagMonitor, false)
+	s.svc.monitors.remove(s)
+}
+
+// show sends a command that is about to run to all monitors. The commands of a transaction are shown before its EXEC.
+// Commands with the flag Admin are not shown.
+func (svc *Service) show(s *Session, e *entry, args [][]byte) {
+	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
+		return
+	}
+	if e.name == "exec" && s.multi != nil && !s.multi.dirty {
+		for _, q := range s.multi.ops {
+			svc.show(s, q.entry, q.args)
+		}
+	}
+	line := monitorLine(time.Now(), s.db, s.info.remote, redact(svc.conf, e, args))
+	for _, m := range svc.monitors.list() {
+		if m == s && e.name == "reset" { // a monitor does not see its own RESET, which ends MONITOR
+			continue
+		}
+		if m.loop == s.loop {
+			m.watches(line)
+			continue
+		}
+		m.loop.post(func() {
+			if !m.closed {
+				m.watches(line)
+			}
+		})
+	}
+}
+
+// watches sends one line to a monitor. A monitor that has too many unread replies is disconnected instead: other clients' commands cannot wait for it
+// to read, as its own commands would.
+func (s *Session) watches(line string) {
+	if s.unsent.held {
+		s.endBehindReplies()
+		return
+	}
+	s.tell(resp.Simple(line).Append(nil, s.proto))
+}
+
+func monitorLine(now time.Time, db uint32, from string, args [][]byte) string {
+	b := fmt.Appendf(nil, "%d.%06d [%d %s]", now.Unix(), now.Nanosecond()/1000, db, from)
+	for _, a := range args {
+		b = append(append(b, ' '), words.Quote(string(a))...)
+	}
+	return string(b)
+}

@@ -1,0 +1,140 @@
+package clients
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// slowlogGetDefault is how many entries SLOWLOG GET shows without a count.
+const slowlogGetDefault = 10
+
+func slowlogCommands() []sessionCommand {
+	const flags = command.Admin | declare.Anytime
+	everyNode := func(policy string, c sessionCommand) sessionCommand {
+		c = declare.Hinted("request_policy:all_nodes", c)
+		if policy != "" {
+			c = declare.Hinted(policy, c)
+		}
+		return c
+	}
+	const varies = "nondeterministic_output"
+	return []sessionCommand{declare.Node("SLOWLOG", "", "A container for slow log commands.", "2.2.12", command.AtLeast(2), 0, 0, nil,
+		declare.Hinted(varies, everyNode("", declare.Costing("O(N) where N is the number of entries returned",
+			declare.Node("GET", "[count]", "Returns the slow log's entries.", "2.2.12", command.AtLeast(2), flags, 0, slowlogGet)))),
+		declare.Help[*Session]("6.2.0", "SLOWLOG", 0,
+			"GET [<count>]",
+			"    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
+			"    Entries are made of:",
+			"    id, timestamp, time in microseconds, arguments array, client IP and port,",
+			"    client name",
+			"LEN",
+			"    Return the length of the slowlog.",
+			"RESET",
+			"    Reset the slowlog."),
+		declare.Hinted(varies, everyNode("response_policy:agg_sum", declare.Node("LEN", "", "Returns the number of entries in the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogLen))),
+		everyNode("response_policy:all_succeeded", declare.Costing("O(N) where N is the number of entries in the slowlog",
+			declare.Node("RESET", "", "Clears all entries from the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogReset))),
+	)}
+}
+
+func slowlogGet(s *Session, args [][]byte) resp.Value {
+	count := slowlogGetDefault
+	switch len(args) {
+	case 2:
+	case 3:
+		n, ok := keyspace.ParseInt(args[2])
+		if !ok || n < -1 {
+			return resp.Error("ERR count should be greater than or equal to -1")
+		}
+		if count = int(n); n == -1 {
+			count = s.svc.stats.Slow.Len()
+		}
+	default:
+		return argv.WrongSubcommand("SLOWLOG", args[1])
+	}
+	entries := s.svc.stats.Slow.Newest(count)
+	list := make([]resp.Value, len(entries))
+	for i, e := range entries {
+		argv := make([]resp.Value, len(e.Args))
+		for j, a := range e.Args {
+			argv[j] = resp.Bulk(a)
+		}
+		list[i] = resp.Array(resp.Int(e.ID), resp.Int(e.At.Unix()), resp.Int(e.Nanos/1000), resp.Array(argv...),
+			resp.BulkString(e.Client), resp.BulkString(e.Name))
+	}
+	return resp.Array(list...)
+}
+
+func slowlogLen(s *Session, _ [][]byte) resp.Value { return resp.Int(int64(s.svc.stats.Slow.Len())) }
+
+func slowlogReset(s *Session, _ [][]byte) resp.Value {
+	s.svc.stats.Slow.Reset()
+	return resp.OK()
+}
+
+// noteSlow adds a command to the slow log, with its secrets hidden. It skips AUTH and HELLO, which carry passwords, and EXEC, since the commands of a transaction
+// are noted one by one. If args is empty, it notes the command's name alone.
+func (svc *Service) noteSlow(s *Session, e *entry, args [][]byte, nanos int64) {
+	if e.Flags&command.SkipSlowlog != 0 {
+		return
+	}
+	if len(args) == 0 {
+		args = bytes.Split([]byte(e.name), []byte("|"))
+	}
+	svc.stats.Slow.Note(diagnostics.SlowCommand{
+		At: time.Now(), Nanos: nanos, Args: redact(svc.conf, e, args),
+		Client: s.info.remote, Name: loaded(s.info.name.Load(), ""),
+	})
+}
+
+// redacted is shown in place of a secret.
+const redacted = "(redacted)"
+
+// redact returns the arguments with secrets replaced: the values of sensitive directives in CONFIG SET, the names and passwords in AUTH, HELLO and MIGRATE, and the
+// names and rules in ACL SETUSER, GETUSER and DELUSER. If there are none, it returns args itself. It never changes args.
+func redact(c *conf.Set, e *entry, args [][]byte) [][]byte {
+	var hidden [][]byte
+	hide := func(i int) {
+		if hidden == nil {
+			hidden = append([][]byte(nil), args...)
+		}
+		hidden[i] = []byte(redacted)
+	}
+	switch e.name {
+	case "config|set":
+		for i := 2; i+1 < len(args); i += 2 {
+			if d, ok := c.Lookup(string(args[i])); ok && d.Sensitive {
+				hide(i + 1)
+			}
+		}
+	case "auth":
+		for i := 1; i < len(args); i++ {
+			hide(i)
+		}
+	case "acl|setuser", "acl|getuser", "acl|deluser":
+		for i := 2; i < len(args); i++ {
+			hide(i)
+		}
+	case "hello":
+		for i := 2; i+2 < len(args); i++ {
+			if argv.Is(args[i], "AUTH") {
+				hide(i + 1)
+				hide(i + 2)
+			}
+		}
+	case "migrate":
+		hideMigrated(args, hide)
+	}
+	if hidden == nil {
+		return args
+	}
+	return hidden
+}

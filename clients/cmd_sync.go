@@ -1,0 +1,141 @@
+package clients
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// syncCommands send a copy of all data to programs that ask for it, such as redis-cli --rdb. No stream of commands follows the copy. So a
+// replica of Redis is refused: it would replace its data by the copy, and do so again each time its connection ends.
+//
+//	redis-cli --rdb         REPLCONF capa eof, REPLCONF rdb-only 1, SYNC                    gets the file
+//	its older versions      SYNC                                                            get the file
+//	redis-cli --replica     REPLCONF capa eof, REPLCONF rdb-filter-only "", SYNC            refused, since it wants only the stream
+//	redis-server            REPLCONF listening-port, REPLCONF capa, PSYNC                   all refused but REPLCONF capa
+func syncCommands() []sessionCommand {
+	replconf := declare.Node("REPLCONF", "", "An internal command for configuring the replication stream.", "3.0.0", command.AtLeast(1), declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf)
+	all := func(c sessionCommand) sessionCommand { return declare.Costing("O(N) with N keys and elements", c) }
+	return []sessionCommand{
+		all(declare.Node("SYNC", "", "Sends a copy of all data as a file of Redis.", "1.0.0", command.Exactly(1), declare.Operator|command.NoMulti, acl.Dangerous, syncAll)),
+		all(declare.Node("PSYNC", "replicationid offset", "Sends a copy of all data as a file of Redis, after REPLCONF rdb-only 1.", "2.8.0", command.AtLeast(3), declare.Operator|command.NoMulti, acl.Dangerous, partialSync)),
+		replconf,
+	}
+}
+
+// replicaSays holds what a client has declared by REPLCONF.
+type replicaSays struct {
+	follows     bool // it is a replica that wants the stream of commands
+	rdbOnly     bool
+	filtered    bool // it has sent REPLCONF rdb-filter-only
+	noData      bool // the file is to have no keys
+	noFunctions bool
+	eof         bool // it can read a file whose length is not sent first
+}
+
+const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and redis-cli --rdb gets a copy of the data"
+
+// PSYNC is refused with the code NOMASTERLINK: a replica of Redis then logs the text and tries again after a second. After any other code it
+// sends SYNC, and when that is refused too, it starts again at once, for ever.
+var (
+	errFollow  = resp.Error("ERR " + noStream)
+	errNoPsync = resp.Error("NOMASTERLINK " + noStream)
+)
+
+// replicaConf runs REPLCONF, which has the options of Redis.
+func replicaConf(s *Session, args [][]byte) resp.Value {
+	if len(args)%2 == 0 {
+		return argv.ErrSyntax
+	}
+	for i := 1; i < len(args); i += 2 {
+		value := args[i+1]
+		switch option := args[i]; {
+		case argv.Is(option, "LISTENING-PORT"):
+			if _, ok := keyspace.ParseInt(value); !ok {
+				return argv.ErrNotInteger
+			}
+			s.replica.follows = true
+			return errFollow
+		case argv.Is(option, "IP-ADDRESS"):
+			s.replica.follows = true
+			return errFollow
+		case argv.Is(option, "CAPA"):
+			s.replica.eof = s.replica.eof || argv.Is(value, "EOF")
+		case argv.Is(option, "ACK"), argv.Is(option, "GETACK"):
+			return resp.None // no client gets a reply to these
+		case argv.Is(option, "RDB-ONLY"):
+			n, ok := keyspace.ParseInt(value)
+			switch {
+			case !ok:
+				return argv.ErrNotInteger
+			case n < 0 || n > 1:
+				return resp.Error("ERR value is out of range, value must between 0 and 1")
+			}
+			s.replica.rdbOnly = n == 1
+		case argv.Is(option, "RDB-FILTER-ONLY"):
+			if fault := s.replica.filter(value); !fault.IsNone() {
+				return fault
+			}
+		default:
+			return resp.Error("ERR Unrecognized REPLCONF option: " + argv.Clip(option, 128))
+		}
+	}
+	return resp.OK()
+}
+
+// filter runs REPLCONF rdb-filter-only. list names what the file is to contain.
+func (r *replicaSays) filter(list []byte) (fault resp.Value) {
+	words, err := conf.SplitArgs(string(list))
+	if err != nil {
+		return resp.Error("ERR Missing rdb-filter-only values")
+	}
+	r.filtered, r.noData, r.noFunctions = true, true, true
+	for _, w := range words {
+		if !argv.Is([]byte(w), "FUNCTIONS") {
+			return resp.Error("ERR Unsupported rdb-filter-only option: " + w)
+		}
+		r.noFunctions = false
+	}
+	return resp.None
+}
+
+func syncAll(s *Session, _ [][]byte) resp.Value {
+	if s.replica.follows || s.replica.noData && s.replica.noFunctions {
+		return errFollow
+	}
+	return s.startExport("")
+}
+
+// partialSync runs PSYNC. There is no earlier stream to continue, so it sends a copy of all data, and only to a client that has sent
+// REPLCONF rdb-only 1.
+func partialSync(s *Session, args [][]byte) resp.Value {
+	if _, ok := keyspace.ParseInt(args[2]); !ok {
+		return argv.ErrNotInteger
+	}
+	if s.replica.follows || !s.replica.rdbOnly {
+		s.replica.follows = true // so that a SYNC after this is refused too
+		return errNoPsync
+	}
+	return s.startExport(fmt.Sprintf("+FULLRESYNC %040x %d\r\n", s.svc.replica.Cluster(), s.svc.replica.Applied()))
+}
+
+// startExport begins to send a copy of all data. The client gets head first, then the file's length, then the file.
+func (s *Session) startExport(head string) resp.Value {
+	if s.replica.filtered && !s.replica.eof {
+		return resp.Error("ERR Filtered replica requires EOF capability")
+	}
+	x := &export{s: s, head: head, taken: make(chan struct{}, 1)}
+	x.life, x.end = context.WithCancel(s.svc.life)
+	go x.run(s.Peer(), s.replica.noData)
+	s.export = x
+	s.setFlag(flagReplica, true)
+	s.wait()
+	return resp.None
+}

@@ -1,0 +1,54 @@
+package clients
+
+import (
+	"strings"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// clientName returns the name that is recorded with the changes of a session: the client's own name, else the name of its user if that is not the default
+// user, else the client's host. Any goroutine may call it.
+func (s *Session) clientName() string {
+	if name := s.info.name.Load(); name != nil && *name != "" {
+		return keyspace.ClientName(*name)
+	}
+	if user := s.info.user.Load(); user != nil && *user != acl.Default {
+		return keyspace.ClientName(*user)
+	}
+	host := s.info.remote
+	if port := strings.LastIndexByte(host, ':'); port >= 0 {
+		host = host[:port]
+	}
+	return keyspace.ClientName(strings.Trim(host, "[]"))
+}
+
+// credit appends the client's name to the stage, for the request that is staged next, unless the previous request is from a client of the same name. The
+// name for the first request of a stage is left to creditFirst, since it depends on the batch that the stage goes to.
+func (l *loop) credit(s *Session) {
+	if !l.svc.writer.NamesClients() {
+		return
+	}
+	st, name := &l.stage, s.clientName()
+	if name == st.client {
+		return
+	}
+	if st.client != "" {
+		st.body = sm.AppendClient(st.body, name)
+	}
+	st.client = name
+}
+
+// creditFirst appends a client's name to a batch, for the first request among the staged ops [from, to), and returns the batch's body.
+func (st *stage) creditFirst(batch *replica.Batch[*sm.Local], from, to int) []byte {
+	for i := from; i < to; i++ {
+		if st.ops[i].op.Kind == sm.OpRequest {
+			body := batch.Local.Credit(batch.Body, st.ops[i].client)
+			batch.Local.Credited(st.ops[to-1].client)
+			return body
+		}
+	}
+	return batch.Body
+}

@@ -1,0 +1,75 @@
+// Package declare declares session commands: those about a connection or the node, and not about keys. The packages clients and server each
+// declare their own. S is the type of a session, which this package does not look into.
+package declare
+
+import (
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Command is the declaration of a session command.
+type Command[S any] struct {
+	command.Spec
+
+	// Run answers the command. It runs on the session's loop and must not block. It returns resp.None if it has arranged for a later answer.
+	Run         func(s S, args [][]byte) resp.Value
+	Subcommands []Command[S] // of a container; Spec.Sub is derived
+}
+
+// RedisVersion is the version of Redis that clients are told. Some client libraries choose their commands by it.
+const RedisVersion = "7.0.15"
+
+// Flags that many commands for operators share.
+const (
+	Operator = command.Admin | command.NoScript
+	Anytime  = command.Loading | command.Stale
+)
+
+// Spec returns the Spec of a session command. Its complexity is O(1) unless Costing changes it.
+func Spec(name, syntax, summary, since, group string, arity command.Arity, flags command.Flags, c acl.Category) command.Spec {
+	return command.Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: group, Complexity: "O(1)", Arity: arity, Flags: flags, ACL: c}
+}
+
+// Node returns the declaration of a command about the node.
+func Node[S any](name, syntax, summary, since string, arity command.Arity, flags command.Flags, c acl.Category, f func(S, [][]byte) resp.Value, sub ...Command[S]) Command[S] {
+	cmd := Command[S]{Spec: Spec(name, syntax, summary, since, "server", arity, flags, c), Run: f, Subcommands: sub}
+	if len(sub) > 0 && f == nil {
+		cmd.Complexity = "Depends on subcommand."
+	}
+	return cmd
+}
+
+// Grouped moves a declaration to another group of the documentation.
+func Grouped[S any](group string, c Command[S]) Command[S] {
+	c.Group = group
+	return c
+}
+
+// Help returns the declaration of a HELP subcommand.
+func Help[S any](since, container string, c acl.Category, lines ...string) Command[S] {
+	return Node("HELP", "", "Returns helpful text about the different subcommands.", since, command.Exactly(2), Anytime, c,
+		func(S, [][]byte) resp.Value { return HelpText(container, lines...) })
+}
+
+// Hinted adds a tip to a declaration. COMMAND shows it to clients.
+func Hinted[S any](tip string, c Command[S]) Command[S] {
+	c.Tips = append(c.Tips, tip)
+	return c
+}
+
+// Costing sets the complexity in a declaration.
+func Costing[S any](complexity string, c Command[S]) Command[S] {
+	c.Complexity = complexity
+	return c
+}
+
+// HelpText returns the reply to a HELP subcommand, in the layout of Redis.
+func HelpText(name string, lines ...string) resp.Value {
+	list := make([]resp.Value, 0, len(lines)+3)
+	list = append(list, resp.Simple(name+" <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"))
+	for _, l := range lines {
+		list = append(list, resp.Simple(l))
+	}
+	return resp.Array(append(list, resp.Simple("HELP"), resp.Simple("    Prints this help."))...)
+}

@@ -1,0 +1,151 @@
+package clients
+
+import (
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// limits are the directives that every command is checked against. They are read again only when the configuration changes.
+type limits struct {
+	resp.Limits
+	Request int64 // max-request-size, in bytes of an encoded request
+	Output  conf.OutputLimit
+	PubSub  conf.OutputLimit // replaces Output for clients with a subscription
+}
+
+// refusal returns the guard's refusal. If there is none, it refuses the present command if waitsForRoom found no memory for it.
+func (s *Session) refusal() resp.Value {
+	if r := s.svc.writer.Guard.Refusal(); !r.IsNone() || !s.noRoom {
+		return r
+	}
+	return commit.OutOfMemory
+}
+
+// applyConf puts the directives about clients into force.
+func (svc *Service) applyConf([]string) {
+	view := svc.conf.View()
+	svc.limits.Store(&limits{
+		Limits: resp.Limits{
+			MaxBulk: view.Bytes("proto-max-bulk-len"),
+			Query:   view.Bytes("client-query-buffer-limit"),
+		},
+		Request: view.Bytes("max-request-size"),
+		Output:  view.OutputLimit("normal"),
+		PubSub:  view.OutputLimit("pubsub"),
+	})
+	svc.stats.Slow.Configure(time.Duration(view.Int("slowlog-log-slower-than"))*time.Microsecond, view.Int("slowlog-max-len"))
+	svc.evictClients(svc.clientMemory.setLimit(clientsMemory(view)), nil)
+	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
+	svc.histograms.Store(view.Bool("latency-tracking"))
+	svc.limitCaches(view.Int("tracking-table-max-keys"))
+}
+
+// admit decides whether to serve a new connection. It returns the error to send, or None.
+func (svc *Service) admit(t transport) resp.Value {
+	svc.stats.Connections.Add(1)
+	switch {
+	case svc.net.refusing.Load():
+		return resp.Error("LOADING Redoubt is not ready to accept connections")
+	case svc.full():
+		svc.stats.RejectedConnections.Add(1)
+		return resp.Error("ERR max number of clients reached")
+	case !svc.protectedModeAllows(t):
+		svc.stats.RejectedConnections.Add(1)
+		return protectedMode
+	}
+	return resp.None
+}
+
+// full reports whether the number of clients has reached maxclients.
+func (svc *Service) full() bool { return svc.clients.len() >= int(svc.conf.Int("maxclients")) }
+
+// protectedModeAllows reports whether protected mode lets a connection in. As in Redis, a node without a password then serves only loopback and unix
+// sockets.
+func (svc *Service) protectedModeAllows(t transport) bool {
+	view := svc.conf.View()
+	return !view.Bool("protected-mode") || !svc.users.Default().NoPass || isLocal(t)
+}
+
+var protectedMode = resp.Error("DENIED Redoubt is running in protected mode because protected mode is enabled and no password is set for the default user. " +
+	"In this mode connections are only accepted from the loopback interface. " +
+	"If you want to connect from external computers, you may adopt one of the following solutions: " +
+	"1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from the loopback interface by connecting from the same host the server is running on, " +
+	"however MAKE SURE it is not publicly accessible from internet if you do so. Use CONFIG REWRITE to make this change permanent. " +
+	"2) Alternatively you can just disable the protected mode by editing the configuration file, and setting the protected mode option to 'no', and then restarting the server. " +
+	"3) If you started the server manually just for testing, restart it with the '--protected-mode no' option. " +
+	"4) Set up an authentication password for the default user. " +
+	"NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.")
+
+// allowed reports whether enable-debug-command or enable-module-command lets the session run a protected command.
+func (svc *Service) allowed(s *Session, e *entry) bool {
+	return svc.conf.Allows(protectingDirective(e), isLocal(s.conn))
+}
+
+func protectingDirective(e *entry) string {
+	if strings.HasPrefix(e.name, "module") {
+		return "enable-module-command"
+	}
+	return "enable-debug-command"
+}
+
+func protectedReply(e *entry) resp.Value {
+	d := protectingDirective(e)
+	return resp.Error("ERR " + e.Name + " command not allowed. If the " + d + " option is set to \"local\", you can run it from a local connection, " +
+		"otherwise you need to set this option in the configuration file, and then restart the server.")
+}
+
+// refuseFollower returns the error reply to a command that cannot run while the group follows a server, and None if the command can run.
+func (svc *Service) refuseFollower(e *entry) resp.Value {
+	switch {
+	case !svc.node.Follows():
+		return resp.None
+	case svc.machine.Followed().Phase == sm.FollowCopying && e.Flags&command.Loading == 0:
+		return copyingReply
+	case e.Write != nil && e.Writes() && e.Name != "COMPACT":
+		return readOnlyReply
+	}
+	return resp.None
+}
+
+var (
+	copyingReply  = resp.Error("LOADING Redoubt is copying the data of the server that it follows")
+	readOnlyReply = resp.Error("READONLY You can't write against a read only replica.")
+)
+
+// waitsForRoom reports whether a command has to wait because there may be no room for its data. If it need not wait, s.noRoom says whether it is
+// to be refused.
+func (s *Session) waitsForRoom(e *entry, args [][]byte) bool {
+	s.noRoom = false
+	if !s.svc.writer.Evicts() || !s.authenticated {
+		return false
+	}
+	grows := commit.Growth(e.Spec, args)
+	switch {
+	case s.multi != nil && e.name == "exec":
+		grows = s.multi.growth
+	case s.multi != nil:
+		grows = min(grows, 1) // the command is only queued: EXEC counts its bytes
+	}
+	if grows == 0 {
+		return false
+	}
+	for {
+		switch s.svc.writer.JudgeRoom(grows) {
+		case commit.Roomy:
+			return false
+		case commit.Full:
+			s.noRoom = true
+			return false
+		case commit.Unknown:
+			if s.svc.writer.Hold(s.info.id, func() { s.loop.post(func() { s.loop.touch(s) }) }) {
+				return true
+			}
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package clients
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestWatchedKeysCount: what a transaction's guards take in the log counts for max-request-size as its commands do.
+func TestWatchedKeysCount(t *testing.T) {
+	n := startNode(t, "--max-request-size", "1mb")
+	w := n.wire(t)
+	for _, step := range []struct{ command, want string }{
+		{"WATCH " + strings.Repeat("k", 2<<20), "OK"},
+		{"MULTI", "OK"},
+		{"SET a b", "ERR transaction is larger than max-request-size"},
+		{"EXEC", "EXECABORT Transaction discarded because of previous errors."},
+		{"SET a b", "OK"},
+	} {
+		w.Send(strings.Fields(step.command)...)
+		if r, err := w.Read(); err != nil || r.Text != step.want {
+			t.Errorf("%.20s = %.100s, %v; want %s", step.command, r, err, step.want)
+		}
+	}
+}
+
+// TestSessionCommandsBehindReads: what a transaction runs behind a read of the store may need the store for itself.
+func TestSessionCommandsBehindReads(t *testing.T) {
+	c := startNode(t).dial(t)
+	c.Want("SET a 1", "OK")
+	c.Want("MULTI", "OK")
+	c.Want("REVISION", "QUEUED")
+	c.Want("CONFIG SET maxmemory 1", "QUEUED") // has values leave memory
+	c.Want("EXEC", "1) (integer) 1\n2) OK")
+}
+
+// TestRefusedTransactionKeepsNothing: behind a command that was refused none is kept any more, however many come.
+func TestRefusedTransactionKeepsNothing(t *testing.T) {
+	n := startNode(t, "--max-request-size", "1mb")
+	c := n.dial(t)
+	c.Want("MULTI", "OK")
+	large := "SET a " + strings.Repeat("x", 600<<10)
+	c.Want(large, "QUEUED")
+	c.Want(large, "(error) ERR transaction is larger than max-request-size")
+	for range 10 {
+		c.Want(large, "QUEUED")
+	}
+	if bytes := n.Count().Bytes; bytes > 3<<20 {
+		t.Errorf("the client takes %d bytes", bytes)
+	}
+	c.Contains("EXEC", "EXECABORT")
+}
+
+// TestSessionCommandsSeeThePipeline: what a transaction asks the node itself is asked behind the writes in front of it.
+func TestSessionCommandsSeeThePipeline(t *testing.T) {
+	w := startNode(t).wire(t)
+	w.Append("SET", "a", "1")
+	w.Append("MULTI")
+	w.Append("REVISION")
+	w.Append("SET", "a", "2")
+	w.Send("EXEC")
+	for _, want := range []string{"OK", "OK", "QUEUED", "QUEUED"} {
+		w.Want("+ " + want)
+	}
+	if r, err := w.Read(); err != nil || len(r.Elems) != 2 || r.Elems[0].Int != 1 {
+		t.Errorf("EXEC = %s, %v; want revision 1 in front of its SET", r, err)
+	}
+}
+
+// TestSelectInTransactions counts for what comes behind EXEC if that ran, and not if a watched key had changed.
+func TestSelectInTransactions(t *testing.T) {
+	n := startNode(t)
+	c, w := n.dial(t), n.wire(t)
+	for db, change := range []string{"SET watched 1", "GET watched"} {
+		w.Send("WATCH", "watched")
+		w.Want("+ OK")
+		c.Say(change)
+		w.Append("MULTI")
+		w.Append("SELECT", "1")
+		w.Append("EXEC")
+		w.Send("SET", "behind", "1")
+		for _, want := range []string{"+ OK", "+ QUEUED", "* ", "+ OK"} {
+			w.Want(want)
+		}
+		c.Want(fmt.Sprint("SELECT ", db), "OK")
+		c.Want("GETDEL behind", `"1"`)
+		c.Want("SELECT 0", "OK")
+	}
+}
+
+// TestWatchWaitsForATick: WATCH of a key that only a tick of log time can judge is answered elsewhere than on the event loop, and what comes behind it
+// is not lost for that.
+func TestWatchWaitsForATick(t *testing.T) {
+	t.Parallel()
+	w := startNode(t).wire(t)
+	for round := range 300 {
+		w.Send("SET", "k", "v", "PX", "1")
+		w.Want("+ OK")
+		for began := time.Now(); time.Since(began) < 2*time.Millisecond; { // until it is due, and log time is where it was
+			w.Send("PING")
+			w.Want("+ PONG")
+		}
+		w.Send("WATCH", "k")
+		w.Append("WATCHREV", "absent", "1")
+		w.Append("MULTI")
+		w.Append("PING")
+		w.Send("EXEC")
+		for _, want := range []string{"+ OK", "+ OK", "+ OK", "+ QUEUED"} {
+			w.Want(want)
+		}
+		if r, err := w.Read(); err != nil || !r.Nil {
+			t.Fatalf("round %d: EXEC = %s, %v, though WATCHREV does not hold", round, r, err)
+		}
+	}
+}
+
+// TestWatchOfMany takes time by the number of keys, and not by its square.
+func TestWatchOfMany(t *testing.T) {
+	t.Parallel()
+	const keys = 300_000
+	w := startNode(t).wire(t)
+	args := []string{"WATCH"}
+	for i := range keys {
+		args = append(args, strconv.Itoa(i%(keys-1)))
+	}
+	w.Send(args...)
+	w.Want("+ OK")
+}

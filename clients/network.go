@@ -1,0 +1,186 @@
+package clients
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/clients/internal/unixsocket"
+	"github.com/redoubt-db/redoubt/members"
+)
+
+// network has the listeners for clients. If the system has epoll, event loops serve plain TCP and unix sockets. Goroutines serve
+// all other connections.
+type network struct {
+	svc       *Service
+	refusing  atomic.Bool
+	plain     []net.Listener // for TCP and unix sockets; see serve
+	tls       []net.Listener // for tls-port, one per address of bind
+	addresses []string
+	path      string        // path of the unix socket; empty if there is none
+	inside    *loop         // for connections that come from this process: see Service.Dial
+	ended     chan struct{} // closed by stop
+}
+
+// listen opens the client ports. Until all of them are open, new connections are refused, so no command runs if a port is in use.
+func (svc *Service) listen() error {
+	n := &network{svc: svc, ended: make(chan struct{})}
+	n.refusing.Store(true)
+	if err := n.open(); err != nil {
+		n.closeListeners()
+		return err
+	}
+	for i := range max(1, int(svc.conf.Int("io-threads"))) {
+		svc.loops = append(svc.loops, newLoop(svc, i))
+	}
+	svc.net = n
+	if err := n.serve(svc.loops); err != nil {
+		n.closeListeners()
+		svc.net = nil
+		return err
+	}
+	n.serveInside()
+	if err := n.listenTLS(); err != nil {
+		return err
+	}
+	n.refusing.Store(false)
+	return nil
+}
+
+// open binds the TCP and unix addresses one after the other, so that an error names the address that failed.
+func (n *network) open() error {
+	view := n.svc.conf.View()
+	if port := view.Int("port"); port != 0 {
+		address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
+			n.plain = append(n.plain, l)
+			n.addresses = append(n.addresses, "tcp://"+address)
+		})
+		if err != nil {
+			return fmt.Errorf("Could not create server TCP listening socket %s: %w", address, err)
+		}
+	}
+	if path := view.String("unixsocket"); path != "" {
+		ln, err := listenUnix(path, cmp.Or(os.FileMode(view.Int("unixsocketperm")), n.svc.socketPerm))
+		if err != nil {
+			return err
+		}
+		n.path = path
+		n.plain = append(n.plain, ln)
+		n.addresses = append(n.addresses, "unix://"+path)
+	}
+	return nil
+}
+
+// listenTLS opens tls-port, if it is set. Its connections have a loop of their own.
+func (n *network) listenTLS() error {
+	view := n.svc.conf.View()
+	port := view.Int("tls-port")
+	if port == 0 {
+		return nil
+	}
+	if err := n.svc.secure.Prepare(view); err != nil {
+		return err
+	}
+	n.svc.secure.Use()
+	l := newLoop(n.svc, len(n.svc.loops))
+	l.secure = true
+	l.goroutine(n.ended)
+	n.svc.loops = append(n.svc.loops, l)
+	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
+		n.tls = append(n.tls, n.svc.secure.Listener(l))
+		n.addresses = append(n.addresses, "tls://"+address)
+	})
+	if err != nil {
+		return fmt.Errorf("Could not create TLS listening socket %s: %w", address, err)
+	}
+	for _, ln := range n.tls {
+		go n.accept(l, ln, overTLS)
+	}
+	return nil
+}
+
+// listenUnix opens the unix socket. If perm is 0, the umask decides the mode.
+func listenUnix(path string, perm os.FileMode) (net.Listener, error) {
+	ln, err := unixsocket.Listen(path, perm)
+	switch {
+	case err == nil:
+		return ln, nil
+	case errors.Is(err, unixsocket.ErrNoSocket):
+		return nil, fmt.Errorf("Could not create unix socket: %w; move it away, or name another with --unixsocket", err)
+	case errors.Is(err, unixsocket.ErrInUse):
+		return nil, fmt.Errorf("Could not create unix socket: %w; stop that one, or name another with --unixsocket", err)
+	case errors.Is(err, os.ErrNotExist):
+		return nil, fmt.Errorf("Could not create unix socket: %w; make the directory, or name another with --unixsocket", err)
+	}
+	return nil, fmt.Errorf("Could not create unix socket: %w", err)
+}
+
+// stopAccepting makes the server answer new connections with an error from now on.
+func (n *network) stopAccepting() { n.refusing.Store(true) }
+
+// quiesce waits until every loop has run the functions posted to it so far, or until ctx ends. After that, no session parses further requests.
+// Otherwise clients that never pause would keep the node from ending.
+func (n *network) quiesce(ctx context.Context) {
+	for _, l := range n.svc.loops {
+		done := make(chan struct{})
+		l.post(func() {
+			l.ending = true
+			close(done)
+		})
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// stop closes all connections and ends the loops.
+func (n *network) stop(ctx context.Context) {
+	close(n.ended)
+	n.closeListeners()
+	for _, l := range n.svc.loops {
+		if l.secure {
+			continue
+		}
+		select {
+		case <-l.stopped:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (n *network) closeListeners() {
+	for _, ln := range n.plain {
+		ln.Close() // this also removes the file of a unix socket
+	}
+	for _, ln := range n.tls {
+		ln.Close()
+	}
+}
+
+func kindOf(ln net.Listener) transportKind {
+	if ln.Addr().Network() == "unix" {
+		return overUnix
+	}
+	return overTCP
+}
+
+func addressText(a net.Addr) string {
+	if a == nil {
+		return ""
+	}
+	return a.String()
+}
+
+// serveInside starts a loop for the console's connections alone, so that the console's reads do not delay clients.
+func (n *network) serveInside() {
+	l := newLoop(n.svc, len(n.svc.loops))
+	l.goroutine(n.ended)
+	n.svc.loops = append(n.svc.loops, l)
+	n.inside = l
+}

@@ -1,0 +1,90 @@
+package clients
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/talk"
+)
+
+// breaking are session commands with a bug each, in every place where they run.
+func breaking() map[string]run {
+	boom := func() resp.Value { panic("boom") }
+	return map[string]run{
+		"BREAK":      func(*Session, [][]byte) resp.Value { return boom() },
+		"BREAKWAIT":  func(s *Session, _ [][]byte) resp.Value { s.wait(); return boom() },
+		"BREAKLATER": func(s *Session, _ [][]byte) resp.Value { return s.Later(boom) },
+		"BREAKREAD": func(s *Session, _ [][]byte) resp.Value {
+			s.Read(func(*keyspace.View) resp.Value { return boom() })
+			return resp.None
+		},
+		"BREAKDISK": func(s *Session, _ [][]byte) resp.Value {
+			return s.Later(func() resp.Value { panic(&keyspace.DiskError{Err: errors.New("the disk failed")}) })
+		},
+	}
+}
+
+// TestPanicInSessionCommand: a bug in a command of the session costs its connection, and nobody else's.
+func TestPanicInSessionCommand(t *testing.T) {
+	var log talk.Log
+	n := startNodeLogging(t, &log, "--io-threads", "1")
+	neighbour := n.wire(t)
+	neighbour.Send("PING")
+	neighbour.Want("+ PONG")
+	done := make(chan struct{})
+	n.clients.all()[0].loop.post(func() { // the only one that looks commands up
+		for name, run := range breaking() {
+			spec := &command.Spec{Name: name, Arity: command.Exactly(1)}
+			n.entries[name] = newEntry(spec, strings.ToLower(name), 1, &sessionCommand{Run: run})
+		}
+		close(done)
+	})
+	<-done
+	for _, c := range []struct {
+		name, send string
+		want       []string
+		lives      bool
+	}{
+		{"at once", "BREAK", []string{"(error) ERR internal"}, false},
+		{"behind a write", "SET|k|v BREAK", []string{"OK", "(error) ERR internal"}, false},
+		{"while it waits", "BREAKWAIT", []string{"(error) ERR internal"}, false},
+		{"later", "BREAKLATER", []string{"(error) ERR internal"}, false},
+		{"in a read", "BREAKREAD", []string{"(error) ERR internal"}, false},
+		{"in a transaction", "MULTI SET|k|2 BREAK EXEC", []string{"OK", "QUEUED", "QUEUED", "[OK (error) ERR internal]"}, false},
+		{"later in a transaction", "MULTI BREAKLATER EXEC", []string{"OK", "QUEUED", "[(error) ERR internal]"}, false},
+		{"the disk's fault", "BREAKDISK", []string{"(error) ERR internal"}, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := n.wire(t)
+			for _, line := range strings.Fields(c.send) {
+				w.Append(strings.Split(line, "|")...)
+			}
+			w.Send("PING")
+			for _, want := range c.want {
+				r, err := w.Read()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got := r.String(); got != want {
+					t.Errorf("reply %s, want %s", got, want)
+				}
+			}
+			_, err := w.Read() // PING's reply, if that was on its way
+			if err == nil && !c.lives {
+				_, err = w.Read()
+			}
+			if c.lives != (err == nil) {
+				t.Errorf("behind its replies: %v", err)
+			}
+		})
+	}
+	neighbour.Send("GET", "k")
+	neighbour.Want("$ 2")
+	if !strings.Contains(log.String(), "clients.breaking.func") || !strings.Contains(log.String(), "command=breaklater") {
+		t.Errorf("the log does not say where:\n%s", log.String())
+	}
+}

@@ -1,0 +1,343 @@
+package clients
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// A read runs in one of three places. The first is the rule.
+//
+//   - On its loop, with the other reads of the turn: they share one ReadIndex and one hold of the store's lock. That is this file.
+//   - On the pool, if it needs the disk or walks over many keys: reads_pool.go. Both places call readOp.answer.
+//   - In apply, if writes of its session are pending, whose effect it must see: Session.stageRead.
+
+// readOp is one read that waits for its view.
+type readOp struct {
+	s     *Session
+	entry *entry
+	args  [][]byte
+	db    uint32
+	proto resp.Protocol
+	mute  bool
+	quiet bool   // CLIENT NO-TOUCH: no use of what is read
+	cache *cache // remembers the keys; nil if the client does not keep the reply
+	past  bool   // AT: runs as of revision rev, and never on the loop
+	rev   uint64
+	late  sm.Place // of a read that its batch has put off, which does not run on the loop either; else zero
+	raw   []byte   // if ready: the reply
+	ready bool     // there is nothing to read: the reply only keeps its place between others
+	owned bool     // raw is a piece of a transaction's reply, and need not be copied
+	// then is called with the reply on the session's loop, and must copy the parts that it keeps. If it returns true, the client does not get the reply.
+	then func(resp.Value) (taken bool)
+	// run is called instead of a command's handler, with the store's read lock held.
+	run func(view *keyspace.View) resp.Value
+}
+
+// readTurn holds the reads of one turn of the loop, which share a ReadIndex. Their arguments are copied, since the input buffer is reused before the answer
+// comes.
+type readTurn struct {
+	ops   []readOp
+	bytes []byte
+	argv  [][]byte
+	call  command.ReadCall
+	view  keyspace.View
+	ahead mvcc.Prefetcher
+	keys  [mvcc.PrefetchMax][]byte
+	now   int64 // monotonic, when the last of the turn's reads ended
+	slow  int64 // nanoseconds that reads of slowRead and more took
+
+	estimate int64 // of log time, for all of the turn
+}
+
+// arenaKeepMax is the largest arena a turn keeps for the next.
+const arenaKeepMax = 1 << 20
+
+func (t *readTurn) reset() {
+	clear(t.ops)
+	t.ops = t.ops[:0]
+	clear(t.argv)
+	t.argv = t.argv[:0]
+	t.slow = 0
+	if t.bytes = t.bytes[:0]; cap(t.bytes) > arenaKeepMax {
+		t.bytes = nil
+	}
+}
+
+// noState answers reads while the node ends or loads a snapshot.
+var noState = resp.Error("LOADING Redoubt is loading a snapshot or shutting down")
+
+// copyArgs copies a command into the turn's arena. When the arena grows, earlier arguments stay valid in the old one.
+func (t *readTurn) copyArgs(args [][]byte) [][]byte {
+	from := len(t.argv)
+	for _, a := range args {
+		start := len(t.bytes)
+		t.bytes = append(t.bytes, a...)
+		t.argv = append(t.argv, t.bytes[start:len(t.bytes):len(t.bytes)])
+	}
+	return t.argv[from:len(t.argv):len(t.argv)]
+}
+
+// queueRead adds a read to the loop's turn, or to the turn of READONLY sessions. A session never has reads in both, since READONLY and READWRITE wait for
+// earlier replies.
+func (l *loop) queueRead(s *Session, op readOp) {
+	if s.stale {
+		l.queueLocal(s, op)
+		return
+	}
+	l.queue(&l.turn, s, op)
+}
+
+// queueLocal adds a read of this node's own state, which needs no ReadIndex.
+func (l *loop) queueLocal(s *Session, op readOp) { l.queue(&l.local, s, op) }
+
+func (l *loop) queue(at **readTurn, s *Session, op readOp) {
+	if *at == nil {
+		if n := len(l.free); n > 0 {
+			*at, l.free = l.free[n-1], l.free[:n-1]
+		} else {
+			*at = &readTurn{}
+		}
+	}
+	t := *at
+	op.s = s
+	if op.args != nil {
+		op.args = t.copyArgs(op.args)
+	}
+	t.ops = append(t.ops, op)
+	s.pendingReads++
+}
+
+// askPatience is far more than a ReadIndex normally takes. New reads wait no longer for an earlier question: then the next read, or the loop's next chore,
+// makes the loop ask again.
+const askPatience = 50 * time.Millisecond
+
+// mayAsk reports whether the loop may ask for the turn's reads. It asks one question at a time, and gathers new reads for the next one, since each question
+// costs every member of the group two messages.
+func (l *loop) mayAsk() bool {
+	if l.turn == nil {
+		return false
+	}
+	return len(l.questions.list) == 0 || l.svc.replica.ReadsAtOnce() || l.svc.mono()-l.askedAt > int64(askPatience)
+}
+
+// endTurn asks the group whether this node may answer, once for all reads of the turn.
+func (l *loop) endTurn() {
+	t := l.turn
+	l.turn = nil
+	if l.svc.replica.ReadsAtOnce() {
+		l.questions.all(l.runTurn)
+		l.runTurn(t, nil)
+		return
+	}
+	asked := l.questions.ask(t)
+	l.askedAt = l.svc.mono()
+	l.svc.replica.ReadIndex(func(err error) {
+		l.post(func() { l.questions.answered(asked, err, l.runTurn) })
+	})
+}
+
+// endLocal answers READONLY reads from this node's own state, so it needs no quorum.
+func (l *loop) endLocal() {
+	t := l.local
+	l.local = nil
+	l.shortRests = shortRestsMax
+	l.runTurn(t, nil)
+}
+
+// turnBytes is how many bytes of replies a turn makes before they are sent. They are still in the processor's cache then, and the store's lock is not held
+// for long.
+const turnBytes = 128 << 10
+
+// A turn may have thousands of reads such as BITCOUNT, each short enough for an event loop. When they have taken long together, the pool
+// runs the others. Short reads do not count: to hand them over takes longer than they do.
+const (
+	slowRead     = int64(100 * time.Microsecond)
+	slowReadsMax = int64(20 * time.Millisecond)
+)
+
+// runTurn answers the turn's reads from the local view, many under one lock, encoding replies while it is held.
+func (l *loop) runTurn(t *readTurn, err error) {
+	if err != nil {
+		for i := range t.ops {
+			t.ops[i].s.readDone(&t.ops[i], commit.NoQuorum)
+		}
+	}
+	for done := 0; err == nil && done < len(t.ops); {
+		done += l.runSome(t, t.ops[done:])
+		if done < len(t.ops) {
+			l.flush()
+		}
+	}
+	t.reset()
+	l.free = append(l.free, t)
+}
+
+// runSome answers the first of some reads under one lock, and returns how many.
+func (l *loop) runSome(t *readTurn, ops []readOp) int {
+	m := l.svc.machine
+	open := m.RLock()
+	defer m.RUnlock()
+	t.now, t.estimate = l.svc.mono(), l.svc.clock.Estimate()
+	made := 0
+	for i := range ops {
+		op := &ops[i]
+		if !open {
+			op.s.readDone(op, noState)
+			continue
+		}
+		if i%mvcc.PrefetchMax == 0 {
+			t.prefetch(m, ops[i:])
+		}
+		s, before := op.s, len(op.s.out)
+		if s.again != nil || s.full() || t.slow > slowReadsMax || !s.runRead(t, op) {
+			s.again = append(s.again, detach(op))
+			s.goOnReading()
+		}
+		if made += len(s.out) - before; made >= turnBytes {
+			return i + 1
+		}
+	}
+	return len(ops)
+}
+
+// prefetch has the first keys of the next reads fetched into the processor's cache.
+func (t *readTurn) prefetch(m *sm.Machine, ops []readOp) {
+	n := 0
+	for i := 0; i < len(ops) && n < len(t.keys); i++ {
+		if op := &ops[i]; op.entry != nil && op.entry.Keys.First == 1 && len(op.args) > 1 && op.db == ops[0].db {
+			t.keys[n] = op.args[1]
+			n++
+		}
+	}
+	if n > 1 {
+		view := m.Space().Store.View()
+		view.Prefetch(&t.ahead, view.Keyspace(ops[0].db), t.keys[:n])
+	}
+	clear(t.keys[:n])
+}
+
+// detach copies an op out of its turn's arena.
+func detach(op *readOp) readOp {
+	c := *op
+	if op.args != nil {
+		var own readTurn
+		c.args = own.copyArgs(op.args)
+	}
+	return c
+}
+
+// runRead answers one read on the loop. It returns false if that takes more than a loop may do.
+func (s *Session) runRead(t *readTurn, op *readOp) bool {
+	if op.ready || s.closed {
+		s.readDone(op, resp.Raw(op.raw))
+		return true
+	}
+	svc := s.svc
+	t.view = svc.machine.View(op.db, t.estimate, false)
+	v, end := op.answer(svc, &t.call, &t.view, t.now)
+	if took := end - t.now; took >= slowRead {
+		t.slow += took
+	}
+	t.now = end
+	if t.view.Need() != 0 {
+		return false
+	}
+	s.readDone(op, v)
+	return true
+}
+
+// answer runs the read's handler. start is the end of the read before, so that the clock is read only once for each.
+func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, start int64) (v resp.Value, end int64) {
+	view.Seed, view.Discreet = rand.Uint64(), op.quiet || op.run != nil
+	if op.run != nil {
+		v, broken := op.s.guardedElsewhere(func() resp.Value { return op.run(view) })
+		if broken {
+			op.s.loop.post(op.s.endBehindReplies) // runs behind the reply, whose read is still pending
+		}
+		return v, start
+	}
+	call.Reset(op.args, view, op.proto)
+	view.TellMisses(svc.hub.listening(), false)
+	spec := op.entry.Spec
+	switch {
+	case op.cache == nil:
+	case readsByScript(spec):
+		spec = svc.trackedScript(op.cache, spec)
+	default:
+		svc.hub.caches.remember(op.cache, spec, op.args) // before the read, which may release the lock for a while
+	}
+	call.Rights = op.s.rights()
+	v = svc.machine.RunRead(call, spec)
+	if call.Denials != nil {
+		op.s.noteDenials(&call.Caller)
+	}
+	end = svc.mono()
+	if view.Need() == 0 {
+		svc.account(op.s, op.entry, op.args, end-start, v.IsError())
+		svc.hub.tell(view.Misses())
+	}
+	return v, end
+}
+
+// readDone writes a read's reply; the value may alias the store, whose lock is held.
+func (s *Session) readDone(op *readOp, v resp.Value) {
+	s.pendingReads--
+	if s.closed {
+		return
+	}
+	if op.then != nil && op.then(v) {
+		return
+	}
+	if !op.mute {
+		if v.IsError() {
+			s.svc.stats.ErrorReply(v.Text())
+			if s.overflows(v.Text()) {
+				return
+			}
+		}
+		before := len(s.out)
+		if op.owned {
+			s.unsent.pieces -= len(op.raw)
+		}
+		if op.owned && before == 0 {
+			s.out = op.raw
+		} else {
+			s.out = v.Append(s.room(), s.protoOf(op))
+		}
+		s.replied(len(s.out) - before)
+	}
+	s.loop.touch(s)
+}
+
+func (s *Session) protoOf(op *readOp) resp.Protocol {
+	if op.proto != 0 {
+		return op.proto
+	}
+	return s.proto
+}
+
+// Read answers a session command with the result of run, which is a linearizable read. run is called with the store's read lock held.
+func (s *Session) Read(run func(view *keyspace.View) resp.Value) {
+	s.loop.queueRead(s, s.ownRead(readOp{run: run, db: s.db}))
+}
+
+// ownRead prepares op as the read of a session command. Inside a transaction the result takes the command's place in the transaction's reply.
+func (s *Session) ownRead(op readOp) readOp {
+	if s.exec == nil {
+		op.mute = s.owner() == any(&s.mutedMe)
+		return op
+	}
+	s.wait()
+	op.then = func(v resp.Value) bool {
+		s.answer(resp.Raw(v.Append(nil, s.proto))) // on the loop, later: the transaction's next command may take the lock that is held here
+		return true
+	}
+	return op
+}

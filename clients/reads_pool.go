@@ -1,0 +1,138 @@
+package clients
+
+import (
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file runs the reads that would take too long on a loop: see reads.go. The methods of Session run on its loop, and those of Service on the pool.
+
+// readLong runs a walk over many keys on the pool, after a ReadIndex of its own. The session waits for it.
+func (s *Session) readLong(op readOp) {
+	op.s, op.args = s, argv.Clone(op.args)
+	s.pendingReads++
+	s.parked = true
+	begin := func(err error) {
+		s.loop.post(func() {
+			if err != nil {
+				s.readDone(&op, commit.NoQuorum)
+				return
+			}
+			s.again = append(s.again, op)
+			s.goOnReading()
+		})
+	}
+	if s.stale {
+		begin(nil)
+		return
+	}
+	s.svc.replica.ReadIndex(begin)
+}
+
+// readOffLoop has the pool run the reads that the loop could not answer: values on disk, keys that only a tick can judge, walks over many keys. Their
+// order is kept: all later reads of the session take the same way until these are done.
+func (s *Session) readOffLoop() {
+	s.catching = true
+	op, more := s.again[0], make(chan bool, 1)
+	s.svc.pool.Run(func() {
+		for goOn := true; goOn; goOn = <-more {
+			reply := s.svc.answerSlowly(&op)
+			s.loop.post(func() { more <- s.readOffLoopDone(&op, reply) })
+		}
+	})
+}
+
+// readOffLoopDone takes the reply to op, the first of the reads that were put off. It replaces op by the next one, or returns false if none shall follow now.
+func (s *Session) readOffLoopDone(op *readOp, reply []byte) bool {
+	s.again[0] = readOp{} // a large reply does not stay for those behind it
+	s.again = s.again[1:]
+	s.readDone(op, resp.Raw(reply))
+	if s.closed {
+		return false
+	}
+	if len(s.again) > 0 && !s.full() {
+		*op = s.again[0]
+		return true
+	}
+	if len(s.again) == 0 {
+		s.again = nil
+	}
+	s.catching = false
+	s.loop.touch(s)
+	return false
+}
+
+// answerSlowly returns the encoded reply to a read. It may read the disk.
+func (svc *Service) answerSlowly(op *readOp) []byte {
+	if op.ready {
+		return op.raw
+	}
+	reply := svc.readSlowly(op, op.s.protoOf(op))
+	if len(reply) > 0 && reply[0] == '-' && !op.mute {
+		svc.stats.ErrorReply(reply[1:])
+	}
+	return reply
+}
+
+func (svc *Service) readSlowly(op *readOp, p resp.Protocol) []byte {
+	var call command.ReadCall
+	if op.past || op.late != (sm.Place{}) {
+		return svc.readPast(op, &call, p)
+	}
+	for {
+		if !svc.machine.RLock() {
+			svc.machine.RUnlock()
+			return noState.Append(nil, p)
+		}
+		view := svc.machine.View(op.db, svc.clock.Estimate(), true)
+		view.Pauses = true
+		v, _ := op.answer(svc, &call, &view, svc.mono())
+		need := view.Need()
+		if op.s.stale && !svc.replica.Leader().Known { // nobody moves log time: what is due by this node's estimate is gone
+			need &^= keyspace.NeedTick
+		}
+		var reply []byte
+		if need&keyspace.NeedTick == 0 {
+			view.Apart(func() { reply = v.Encode(p) })
+		}
+		view.Release()
+		svc.machine.RUnlock()
+		svc.machine.Warm(view.Loaded())
+		if need&keyspace.NeedTick == 0 {
+			return reply
+		}
+		if err := svc.writer.Tick(); err != nil {
+			return commit.NoQuorum.Append(nil, p)
+		}
+	}
+}
+
+// readPast runs a read as of its revision, or its place in the log.
+func (svc *Service) readPast(op *readOp, call *command.ReadCall, p resp.Protocol) []byte {
+	open := svc.machine.RLock()
+	defer svc.machine.RUnlock()
+	if !open {
+		return noState.Append(nil, p)
+	}
+	var view keyspace.View
+	var err error
+	if op.past {
+		view, err = svc.machine.At(op.db, op.rev)
+		view.CountFrom(svc.clock.Estimate())
+		view.Pauses = true
+	} else {
+		view, err = svc.machine.Behind(op.db, op.late) // without pauses, in which compaction might pass it
+	}
+	if err != nil {
+		return command.ErrorReply(err).Append(nil, p)
+	}
+	v, _ := op.answer(svc, call, &view, svc.mono())
+	var reply []byte
+	view.Apart(func() { reply = v.Encode(p) })
+	view.Release()
+	return reply
+}

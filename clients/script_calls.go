@@ -1,0 +1,68 @@
+package clients
+
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+)
+
+// nanosOfStep estimates the time of one step of a script. The state machine has no clock, so the run times of commands that scripts call are computed
+// from their steps.
+const nanosOfStep = 5
+
+// noClient is the client address in the slow log for a command that a script called.
+const noClient = "?:0"
+
+// scriptWitness adds the commands that scripts call to the statistics, the slow log and MONITOR. Its methods run on the script's goroutine: the one that
+// applies, or one of the pool.
+type scriptWitness struct{ svc *Service }
+
+// Called implements command.Witness.
+func (w scriptWitness) Called(spec *command.Spec, db uint32, argv [][]byte, steps int, refused, failed bool) {
+	svc := w.svc
+	e := svc.bySpec[spec]
+	if e == nil {
+		return
+	}
+	if refused {
+		e.stats.Rejected.Add(1)
+		return
+	}
+	nanos := int64(steps) * nanosOfStep
+	svc.count(e, nanos, 1)
+	if failed {
+		e.stats.Failed.Add(1)
+	}
+	if svc.stats.Slow.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
+		svc.stats.Slow.Note(diagnostics.SlowCommand{At: time.Now(), Nanos: nanos, Args: argv, Client: noClient})
+	}
+	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
+		return
+	}
+	line := monitorLine(time.Now(), db, "lua", argv)
+	for _, m := range svc.monitors.list() {
+		m.loop.post(func() {
+			if !m.closed {
+				m.watches(line)
+			}
+		})
+	}
+}
+
+// Failed implements command.Witness.
+func (w scriptWitness) Failed(text []byte) { w.svc.stats.ErrorReply(text) }
+
+var _ command.Witness = scriptWitness{}
+
+// scriptForm returns the form of e, a command that runs scripts, for these args. A script that is declared to write nothing runs as a read. But if its
+// text is not stored yet, the command has to go through the log, which stores the text.
+func (svc *Service) scriptForm(e *entry, args [][]byte) *entry {
+	switch quiet, stored := svc.machine.QuietScript(e.Spec, args); {
+	case !quiet:
+		return e
+	case stored:
+		return e.reading
+	}
+	return e.quiets
+}

@@ -1,0 +1,184 @@
+package clients
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/pool"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/watch"
+)
+
+// Options are what a Service needs.
+type Options struct {
+	Conf   *conf.Set
+	Log    *slog.Logger
+	Clock  *members.Clock
+	Writer *commit.Writer
+	Pool   *pool.Pool
+	Stats  *diagnostics.Stats // the service counts into them
+	TLS    *tlsconf.Current
+	Node   Node
+
+	KeyCommands  [][]command.Spec
+	NodeCommands []declare.Command[*Session]
+
+	Memory     int64       // bytes that this process may use; 0 if unknown
+	SocketPerm os.FileMode // of the unix socket, if unixsocketperm is not set
+}
+
+// Node has the questions that a Service asks the node around it.
+type Node struct {
+	Loading *atomic.Bool               // the node has not finished its start
+	Follows func() bool                // whether the group follows another server, so that clients may not write
+	Role    func() (mode, role string) // as HELLO shows them
+
+	// Export writes all data to a file in the format of Redis, or returns an error reply. It blocks until it is done or ctx ends.
+	Export func(ctx context.Context, to Peer, noKeys bool) (file io.ReadSeekCloser, fault resp.Value)
+}
+
+// Service serves the clients of one node. The node calls New, Hooks, Join and Listen in this order, and Close in the end.
+type Service struct {
+	// These belong to the node.
+	conf       *conf.Set
+	log        *slog.Logger
+	clock      *members.Clock
+	writer     *commit.Writer
+	pool       *pool.Pool
+	stats      *diagnostics.Stats
+	secure     *tlsconf.Current
+	machine    *sm.Machine      // for reads only
+	replica    *replica.Replica // to ask when a read may run, and when a reply may leave
+	node       Node
+	memory     int64
+	socketPerm os.FileMode
+
+	table   *command.Table
+	public  *command.Table // table with the names that rename-command gives
+	entries map[string]*entry
+	bySpec  map[*command.Spec]*entry
+
+	net   *network
+	loops []*loop
+	life  context.Context // ends at Close
+	end   context.CancelFunc
+
+	clients      clientList
+	clientMemory clientMemory
+	nextClient   atomic.Uint64
+	limits       atomic.Pointer[limits]
+	pause        pauseState
+	moves        atomic.Int32 // MIGRATE commands under way
+
+	users      *accounts.Users
+	aclLog     diagnostics.Refusals
+	latency    diagnostics.Latency
+	histograms atomic.Bool // whether latency-tracking is on
+
+	monitors monitors
+	hub      hub
+	changes  *watch.Log
+	waiters  waiters
+	led      int64 // monotonic nanoseconds; when this node last knew a leader. Only Tidy uses it
+}
+
+// New returns a service that does not listen yet. It fails if the configuration has wrong users or wrong names of commands.
+func New(o Options) (*Service, error) {
+	svc := &Service{
+		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, secure: o.TLS,
+		node: o.Node, memory: o.Memory, socketPerm: o.SocketPerm,
+	}
+	svc.table, svc.entries = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
+	svc.users = svc.newUsers()
+	numberCommands(svc.users.Commands, svc.entries)
+	if err := errors.Join(svc.users.TakeGiven(), svc.rename()); err != nil {
+		return nil, err
+	}
+	svc.public, svc.bySpec = svc.publicTable(), bySpec(svc.entries)
+	for _, e := range svc.sortedEntries() {
+		svc.stats.ByCommand = append(svc.stats.ByCommand, e.stats)
+	}
+	svc.life, svc.end = context.WithCancel(context.Background())
+	svc.changes = svc.newChangeLog()
+	svc.hub.caches.Post = postNotices
+	svc.writer.Deliver = svc.deliver
+	svc.applyConf(nil)
+	svc.conf.Subscribe(svc.applyConf)
+	return svc, nil
+}
+
+// Table returns all commands, by the names that they have in the log.
+func (svc *Service) Table() *command.Table { return svc.table }
+
+// Users returns the accounts by which clients log in.
+func (svc *Service) Users() *accounts.Users { return svc.users }
+
+// Changes returns the log of changes, as clients follow it.
+func (svc *Service) Changes() *watch.Log { return svc.changes }
+
+// Listen opens the client ports, and returns their addresses.
+func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error) {
+	svc.replica = rep
+	if err := svc.listen(); err != nil {
+		return nil, err
+	}
+	return svc.net.addresses, nil
+}
+
+// Dial connects to the service by a pipe inside the process. CLIENT LIST shows from as the address.
+func (svc *Service) Dial(from string) net.Conn {
+	near, far := net.Pipe()
+	go svc.net.serveStream(svc.net.inside, newStreamConn(far, overUnix, from), func() {})
+	return near
+}
+
+// Publish sends messages to the subscribers of this node alone. The list belongs to the service from then on.
+func (svc *Service) Publish(list []keyspace.Message) { svc.hub.tell(list) }
+
+// Paused reports whether CLIENT PAUSE is in force. No key may change then.
+func (svc *Service) Paused() bool { return svc.pause.active() }
+
+// Tidy ends what has lasted too long: waiting for the disk or for a quorum, unread replies, idle connections. One goroutine calls it once a second.
+func (svc *Service) Tidy() {
+	svc.giveUpWithheld()
+	svc.endLonelyReads()
+	svc.emptyLonelyCaches()
+	svc.checkUnread()
+	svc.closeIdle()
+}
+
+// Close takes no more commands, and calls drain, which waits for the writes under way. Then it sends their replies and closes all connections.
+// It stops waiting for the loops when ctx ends.
+func (svc *Service) Close(ctx context.Context, drain func()) {
+	svc.end()
+	if svc.net == nil {
+		drain()
+		return
+	}
+	svc.net.stopAccepting()
+	svc.net.quiesce(ctx)
+	drain()
+	for _, l := range svc.loops {
+		l.post(l.release)
+	}
+	svc.net.quiesce(ctx)
+	svc.net.stop(ctx)
+}
+
+func (svc *Service) mono() int64 { return svc.clock.Mono() }

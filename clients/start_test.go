@@ -1,0 +1,51 @@
+package clients
+
+import (
+	"io"
+	"reflect"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/test/talk"
+)
+
+// OpenNode starts a whole node until the end of the test, and returns its service and the node. main_test.go sets it, since only an external test may import
+// package server.
+var OpenNode func(t *testing.T, set *conf.Set, log io.Writer) (*Service, io.Closer)
+
+// testNode is the service of a node in this process.
+type testNode struct {
+	*Service
+	node io.Closer
+	addr string
+}
+
+// startNode starts a node with options as on its command line.
+func startNode(t *testing.T, options ...string) *testNode {
+	t.Helper()
+	return startNodeLogging(t, io.Discard, options...)
+}
+
+func startNodeLogging(t *testing.T, log io.Writer, options ...string) *testNode {
+	t.Helper()
+	set, addr := talk.Configure(t, options...)
+	svc, node := OpenNode(t, set, log)
+	return &testNode{svc, node, addr}
+}
+
+// Close ends the whole node.
+func (n *testNode) Close() error { return n.node.Close() }
+
+// Tests add methods of their own to these clients.
+type (
+	testClient struct{ *talk.Client }
+	wireClient struct{ *talk.Wire }
+)
+
+func (n *testNode) dial(t *testing.T) *testClient { return &testClient{talk.Dial(t, n.addr)} }
+func (n *testNode) wire(t *testing.T) *wireClient { return &wireClient{talk.DialWire(t, n.addr)} }
+
+// Inner returns a field that another package keeps to itself, so that no package exports a name for tests alone.
+func Inner[T any](of any, field string) *T {
+	return (*T)(reflect.ValueOf(of).Elem().FieldByName(field).UnsafePointer())
+}

@@ -1,0 +1,94 @@
+package clients
+
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// account counts one run of a command that took nanos, and adds it to the slow log if it was slow.
+func (svc *Service) account(s *Session, e *entry, args [][]byte, nanos int64, failed bool) {
+	svc.count(e, nanos, 1)
+	if failed {
+		e.stats.Failed.Add(1)
+	}
+	if svc.stats.Slow.Wants(nanos) {
+		svc.noteSlow(s, e, args, nanos)
+	}
+}
+
+// count adds runs of a command that took nanos each.
+func (svc *Service) count(e *entry, nanos, runs int64) {
+	svc.stats.Commands.Add(runs)
+	e.stats.Calls.Add(runs)
+	e.stats.Nanos.Add(nanos * runs)
+	if svc.histograms.Load() {
+		e.stats.Latency.Record(nanos, runs)
+	}
+	if svc.latency.Wants(nanos) {
+		name := "command"
+		if e.Flags&command.Fast != 0 {
+			name = "fast-command" // Redis' names of the events
+		}
+		svc.latency.Note(name, diagnostics.LatencySample{At: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
+	}
+}
+
+// tally adds up successive writes of the same command while a loop delivers the replies of a batch. Then one call of count serves them all.
+type tally struct {
+	spec   *command.Spec
+	entry  *entry // nil if the server has no entry for spec
+	nanos  int64  // of each write: its share of the time that the batch took
+	runs   int64
+	failed int64
+}
+
+// accountWrite counts one write of an applied batch. endTally must be called after the last one.
+func (l *loop) accountWrite(s *Session, op *sm.LocalOp, failed bool) {
+	t := &l.tally
+	if op.Spec != t.spec {
+		l.endTally()
+		t.spec, t.entry, t.nanos = op.Spec, l.svc.bySpec[op.Spec], l.svc.writer.ApplyTime()
+	}
+	t.runs++
+	if failed {
+		t.failed++
+	}
+	if t.entry != nil && l.svc.stats.Slow.Wants(t.nanos) {
+		l.svc.noteSlow(s, t.entry, op.Args, t.nanos)
+	}
+}
+
+// endTally adds the tally to the counters, and empties it.
+func (l *loop) endTally() {
+	if t := &l.tally; t.entry != nil {
+		l.svc.count(t.entry, t.nanos, t.runs)
+		t.entry.stats.Failed.Add(t.failed)
+	}
+	l.tally = tally{}
+}
+
+func secondsOf(n int64) time.Duration { return time.Duration(n) * time.Second }
+
+// Counts describes the clients of a node at one moment.
+type Counts struct {
+	Connected, Blocked, Paused, Tracking int   // clients
+	Channels, Patterns, ShardChannels    int   // that have subscribers
+	Bytes                                int64 // memory of all clients
+
+	// These take longer, so they are computed on demand.
+	Buffers func() (input, output int64)       // bytes in the largest buffers
+	Tracked func() (keys, items, prefixes int) // what clients keep in their caches
+	Classes func() []byte                      // the reply of DEBUG CLIENT-EVICTION
+}
+
+// Count returns the present counts. Any goroutine may call it.
+func (svc *Service) Count() Counts {
+	return Counts{
+		Connected: svc.clients.len(), Blocked: int(svc.waiters.blocked.Load()), Paused: svc.pause.waiting(), Tracking: int(svc.hub.caches.Len()),
+		Channels: svc.hub.len(byChannel), Patterns: svc.hub.len(byPattern), ShardChannels: svc.hub.len(byShard), Bytes: svc.clientMemory.bytes(),
+		Buffers: svc.clients.largestBuffers, Tracked: svc.hub.caches.Count, Classes: svc.clientMemory.text,
+	}
+}

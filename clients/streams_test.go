@@ -1,0 +1,102 @@
+package clients
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+// pipe is a connection as the server has it, and its client's end.
+func pipe(t *testing.T) (server, client net.Conn) {
+	server, client = net.Pipe()
+	client.SetDeadline(time.Now().Add(talk.Patience))
+	t.Cleanup(func() { client.Close() })
+	return server, client
+}
+
+// TestStreamCountsWhatItSends: what the client has not taken is buffered, wherever it is; and nothing is any more when it has gone.
+func TestStreamCountsWhatItSends(t *testing.T) {
+	const bytes = 5 * streamWriteBytes
+	server, client := pipe(t)
+	s := newStreamConn(server, overTLS, "")
+	s.Write(make([]byte, bytes))
+	if n, err := client.Read(make([]byte, streamWriteBytes)); err != nil || n == 0 {
+		t.Fatal(n, err)
+	}
+	if n := s.Buffered(); n < bytes-streamWriteBytes {
+		t.Errorf("%d bytes are buffered when the client has taken %d of %d", n, streamWriteBytes, bytes)
+	}
+	client.Close()
+	talk.Until(t, "nothing is buffered for who has gone", func() bool { return s.Buffered() == 0 })
+	s.Write(make([]byte, bytes))
+	if n := s.Buffered(); n != 0 {
+		t.Errorf("%d bytes are kept for who has gone", n)
+	}
+}
+
+// hasty is a connection whose deadlines for both directions come at once.
+type hasty struct{ net.Conn }
+
+func (c hasty) SetDeadline(time.Time) error { return c.Conn.SetDeadline(time.Now()) }
+
+// TestStrangerWithoutHello: a stranger that is turned away, and does not even begin with TLS, keeps no connection.
+func TestStrangerWithoutHello(t *testing.T) {
+	server, client := pipe(t)
+	s := newStreamConn(tls.Server(hasty{server}, &tls.Config{}), overTLS, "")
+	s.Write([]byte("-ERR max number of clients reached\r\n"))
+	s.Close()
+	if _, err := client.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the connection is there still: %v", err)
+	}
+}
+
+// TestTLSBesideABusyClient: reads and writes go on while there is always something else to do for others.
+func TestTLSBesideABusyClient(t *testing.T) {
+	n, dial := startSecure(t)
+	l := n.loops[len(n.loops)-1]
+	var ended atomic.Bool
+	var again func()
+	again = func() {
+		if !ended.Load() {
+			l.post(again)
+		}
+	}
+	l.post(again)
+	defer ended.Store(true)
+	c, err := dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	w := wire.New(c)
+	w.Deadline(time.Now().Add(talk.Patience))
+	for _, command := range []string{"GET", "INCR"} {
+		if _, err := w.Do(command, "a"); err != nil {
+			t.Fatalf("%s: %v", command, err)
+		}
+	}
+}
+
+// startSecure starts a node with a port for TLS, and returns a function that connects to that port.
+func startSecure(t *testing.T) (*testNode, func() (*tls.Conn, error)) {
+	t.Helper()
+	port, err := process.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := certs.NewAuthority(t).Issue(t, "127.0.0.1")
+	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file", id.By.File)
+	return n, func() (*tls.Conn, error) {
+		return tls.Dial("tcp", "127.0.0.1:"+strconv.Itoa(port), &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})
+	}
+}

@@ -1,0 +1,228 @@
+package clients
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// This file makes the table of commands, and finds a command in it. The table does not change after New, so any goroutine may read it.
+
+type (
+	sessionCommand = declare.Command[*Session]
+	run            = func(s *Session, args [][]byte) resp.Value
+)
+
+// ownCommands returns the declarations of the session commands that this package answers itself.
+func ownCommands() []sessionCommand {
+	return slices.Concat(connectionCommands(), transactions(), revisionCommands(), clientCommands(), pubsubCommands(), introspection(),
+		slowlogCommands(), latencyCommands(), migrateCommands(), syncCommands(), monitorCommands(), aclCommands())
+}
+
+// entry is one command as this server runs it.
+type entry struct {
+	*command.Spec
+	name  string // lower case; "config|set" for a subcommand
+	id    int    // its number in permissions
+	run   run    // of a session command
+	sub   []*entry
+	stats *diagnostics.CommandStats
+	kind  uint64 // one bit, shared with few other commands: see window
+
+	// A command may have several forms, which depend on its arguments; see form. The fields are nil if it does not have that form.
+	reading *entry // stores nothing, such as SORT without STORE: see command.Spec.Stores
+	waiting *entry // a read that waits: XREAD with BLOCK. Only this form has waits
+	waits   bool
+	quiets  *entry // runs a script that is declared to write nothing, and is not stored yet. Only this form is quiet
+	quiet   bool
+	changes *entry // a command on streams that reads the log of changes: see changes.go
+
+	original []byte // the command's name in the log, if rename-command has given it another one; else nil
+}
+
+// bind makes the table and the entries of all commands on keys and of the session. A container may have subcommands of both kinds.
+func bind(families [][]command.Spec, declared [][]sessionCommand) (*command.Table, map[string]*entry) {
+	var own []command.Spec
+	runs := map[string]*sessionCommand{}
+	for _, family := range declared {
+		for i := range family {
+			c := &family[i]
+			for _, sub := range c.Subcommands {
+				c.Spec.Sub = append(c.Spec.Sub, sub.Spec)
+			}
+			own = append(own, c.Spec)
+			runs[c.Name] = c
+		}
+	}
+	table := command.NewTable(append(families, own)...)
+	entries := make(map[string]*entry, len(table.List()))
+	for i, spec := range table.List() {
+		entries[spec.Name] = newEntry(spec, strings.ToLower(spec.Name), 1<<(i%64), runs[spec.Name])
+	}
+	return table, entries
+}
+
+func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *entry {
+	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kind: kind}
+	if r := spec.Reading(); r != nil {
+		e.reading = &entry{Spec: r, name: name, stats: e.stats, kind: kind}
+	}
+	if spec.Read != nil && spec.Write == nil && spec.Flags&command.Blocking != 0 {
+		e.waiting = &entry{Spec: spec, name: name, stats: e.stats, kind: kind, waits: true}
+	}
+	if spec.Quiet != nil {
+		e.quiets = &entry{Spec: spec, name: name, stats: e.stats, kind: kind, quiet: true}
+	}
+	if c != nil {
+		e.run = c.Run
+	}
+	e.changes = changesForm(spec, e)
+	for i := range spec.Sub {
+		sub := &spec.Sub[i]
+		child := newEntry(sub, name+"|"+strings.ToLower(sub.Name), kind, nil)
+		if c != nil {
+			for j := range c.Subcommands {
+				if c.Subcommands[j].Name == sub.Name {
+					child.run = c.Subcommands[j].Run
+				}
+			}
+		}
+		e.sub = append(e.sub, child)
+	}
+	return e
+}
+
+func bySpec(entries map[string]*entry) map[*command.Spec]*entry {
+	m := map[*command.Spec]*entry{}
+	var add func(e *entry)
+	add = func(e *entry) {
+		m[e.Spec] = e
+		if e.reading != nil {
+			m[e.reading.Spec] = e
+		}
+		for _, sub := range e.sub {
+			add(sub)
+		}
+	}
+	for _, e := range entries {
+		add(e)
+	}
+	return m
+}
+
+// numberCommands sets the id of each entry to the number by which package acl knows the command.
+func numberCommands(c *acl.Commands, entries map[string]*entry) {
+	var number func(e *entry)
+	number = func(e *entry) {
+		e.id, _ = c.ID(e.name)
+		for _, form := range []*entry{e.reading, e.quiets, e.waiting, e.changes} {
+			if form != nil {
+				form.id = e.id
+			}
+		}
+		for _, sub := range e.sub {
+			number(sub)
+		}
+	}
+	for _, e := range entries {
+		if e.Flags&command.Internal == 0 {
+			number(e)
+		}
+	}
+}
+
+// form returns the form of the command that args ask for.
+func (e *entry) form(args [][]byte) *entry {
+	if e.changes != nil && e.ofChanges(args) {
+		return e.changes
+	}
+	if e.waiting != nil && e.Waits(args) {
+		return e.waiting
+	}
+	if e.reading != nil && e.ReadsOnly(args) {
+		return e.reading
+	}
+	return e
+}
+
+// commandOf returns the command of that name in any case, or nil.
+func (svc *Service) commandOf(name []byte) *entry {
+	var upper [64]byte
+	if len(name) > len(upper) {
+		return nil
+	}
+	for i, c := range name {
+		if 'a' <= c && c <= 'z' {
+			c -= 'a' - 'A'
+		}
+		upper[i] = c
+	}
+	return svc.entries[string(upper[:len(name)])]
+}
+
+// lookup returns the command that args run: e, which has the name in args[0], or one of its subcommands. If there is none, or it does not take so many
+// arguments, lookup returns nil and the reply.
+func (svc *Service) lookup(e *entry, args [][]byte) (*entry, resp.Value) {
+	if e == nil || e.Flags&command.Internal != 0 {
+		return nil, unknownCommand(args)
+	}
+	if len(e.sub) > 0 && len(args) > 1 {
+		for _, sub := range e.sub {
+			if argv.Is(args[1], sub.Name) { // as apply finds it: an entry that it does not know stops every member
+				e = sub
+				if !e.Arity.Allows(len(args)) {
+					e.stats.Rejected.Add(1)
+					return nil, command.WrongArity(e.name)
+				}
+				return svc.inForce(e)
+			}
+		}
+		if e.run == nil && e.Read == nil && e.Write == nil {
+			return nil, unknownSubcommand(e.name, args[1])
+		}
+	}
+	if !e.Arity.Allows(len(args)) {
+		e.stats.Rejected.Add(1)
+		return nil, command.WrongArity(e.name)
+	}
+	return svc.inForce(e)
+}
+
+// inForce returns e, or an error if some members may be of a version without that command.
+func (svc *Service) inForce(e *entry) (*entry, resp.Value) {
+	if e.Needs != 0 && uint64(e.Needs) > svc.machine.Semantics() {
+		e.stats.Rejected.Add(1)
+		return nil, resp.Error("ERR '" + e.name + "' is in force when all members of the cluster are of a version that has it")
+	}
+	return e, resp.None
+}
+
+// unknownCommand quotes up to 128 bytes of name and arguments, as Redis does.
+func unknownCommand(args [][]byte) resp.Value {
+	var b strings.Builder
+	for _, a := range args[1:] {
+		if b.Len() >= 128 {
+			break
+		}
+		b.WriteString("'" + argv.Clip(a, 128-b.Len()) + "' ")
+	}
+	return resp.Error("ERR unknown command '" + argv.Clip(args[0], 128) + "', with args beginning with: " + b.String())
+}
+
+func unknownSubcommand(name string, sub []byte) resp.Value {
+	return resp.Error("ERR unknown subcommand '" + argv.Clip(sub, 128) + "'. Try " + strings.ToUpper(name) + " HELP.")
+}
+
+// sortedEntries returns all commands and subcommands, sorted by name.
+func (svc *Service) sortedEntries() []*entry {
+	list := slices.Collect(maps.Values(svc.bySpec))
+	slices.SortFunc(list, func(a, b *entry) int { return strings.Compare(a.name, b.name) })
+	return slices.Compact(list) // bySpec has two keys for a command that can run as a write or as a read
+}

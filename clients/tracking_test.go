@@ -1,0 +1,252 @@
+package clients
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+// cachingClient keeps what it reads until it hears that a key has changed, as client libraries do.
+type cachingClient struct {
+	*wireClient
+	kept map[string]string
+}
+
+func (n *testNode) caching(t *testing.T, options ...string) *cachingClient {
+	c := &cachingClient{n.wire(t), map[string]string{}}
+	c.Send("HELLO", "3")
+	c.Next()
+	c.Send(append([]string{"CLIENT", "TRACKING", "ON"}, options...)...)
+	c.Hears("+ OK")
+	return c
+}
+
+// reply is the next one. What comes before it is heard.
+func (c *cachingClient) reply() wire.Reply {
+	c.T.Helper()
+	for {
+		r, err := c.Read()
+		switch {
+		case err != nil:
+			c.T.Fatal(err)
+		case r.Kind != '>':
+			return r
+		case r.Elems[0].Text != "invalidate":
+			c.T.Fatalf("heard %s", r)
+		case r.Elems[1].Nil:
+			clear(c.kept)
+		}
+		for _, key := range r.Elems[1].Elems {
+			delete(c.kept, key.Text)
+		}
+	}
+}
+
+// reads asks for a key in one of the ways in which a reply comes to be: on the loop, behind writes in a batch, in a transaction, on the pool. The function that it
+// returns takes the replies.
+func (c *cachingClient) reads(way int, key string) (take func() string) {
+	last := func(n int) func() string {
+		return func() string {
+			for range n - 1 {
+				c.reply()
+			}
+			return c.reply().String()
+		}
+	}
+	switch way {
+	case 0:
+		c.Append("GET", key)
+		return last(1)
+	case 1:
+		c.Append("INCR", "own")
+		c.Append("GET", key)
+		return last(2)
+	case 2:
+		c.Append("MULTI")
+		c.Append("INCR", "own")
+		c.Append("GET", key)
+		c.Append("EXEC")
+		return func() string {
+			last(3)()
+			return c.reply().Elems[1].String()
+		}
+	case 3:
+		c.Append("EVAL_RO", "local v = redis.call('GET', KEYS[1]) for i = 1, 1e5 do end return v", "1", key) // others have their turn before it ends
+	default:
+		c.Append("EVAL", "return redis.call('GET', KEYS[1])", "1", key)
+	}
+	return last(1)
+}
+
+// TestCachesAreTold: whatever way a client reads while others write, it keeps no old value: a message that a key has changed comes behind the reply with the value from before.
+func TestCachesAreTold(t *testing.T) {
+	t.Parallel()
+	for _, threads := range []string{"1", "3"} {
+		t.Run(threads+" loops", func(t *testing.T) {
+			n := startNode(t, "--io-threads", threads)
+			c, writer := n.caching(t), n.wire(t)
+			rng := rand.New(rand.NewPCG(1, 1))
+			for round := range 150 {
+				written := make(chan error)
+				go func() { written <- writeSome(writer, round) }()
+				c.readSome(rng)
+				if err := <-written; err != nil {
+					t.Fatal(err)
+				}
+				talk.Until(t, "the client to drop what has changed", func() bool {
+					c.Send("PING")
+					c.reply()
+					for k, v := range c.kept {
+						if now, err := writer.Do("GET", k); err != nil || now.String() != v {
+							return false
+						}
+					}
+					return true
+				})
+			}
+		})
+	}
+}
+
+// writeSome changes each of five keys a few times.
+func writeSome(w *wireClient, round int) error {
+	for i := range 20 {
+		args := []string{"SET", "k" + strconv.Itoa(i%5), fmt.Sprint(round, "-", i)}
+		switch (20*round + i) % 100 {
+		case 17:
+			args = []string{"DEL", "k1"}
+		case 71:
+			args = []string{"FLUSHALL"}
+		}
+		if _, err := w.Do(args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readSome reads some of them in a pipeline.
+func (c *cachingClient) readSome(rng *rand.Rand) {
+	var takes []func() string
+	var keys []string
+	for range 1 + rng.IntN(6) {
+		keys = append(keys, "k"+strconv.Itoa(rng.IntN(5)))
+		takes = append(takes, c.reads(rng.IntN(5), keys[len(keys)-1]))
+	}
+	c.Send("PING")
+	for i, take := range takes {
+		c.kept[keys[i]] = take()
+	}
+	c.reply()
+}
+
+// TestCachesOfOthers: what nobody wrote by a command of its own reaches the caches too.
+func TestCachesOfOthers(t *testing.T) {
+	n := startNode(t)
+	c, w := n.caching(t), n.dial(t)
+	heard := func(want string) {
+		t.Helper()
+		if r, err := c.Read(); err != nil || r.String() != want {
+			t.Errorf("heard %s, %v, want %s", r, err, want)
+		}
+	}
+	get := func() {
+		c.Send("EXISTS", "a")
+		c.reply()
+	}
+	w.Want("SET a 1 PX 30", "OK")
+	get()
+	heard(`["invalidate" ["a"]]`) // its time is up
+	w.Want("SET b 1", "OK")
+	get()
+	w.Want("RENAME b a", "OK")
+	heard(`["invalidate" ["a"]]`)
+	get()
+	w.Want("SWAPDB 0 1", "OK")
+	heard(`["invalidate" (nil)]`)
+	get()
+	n.hub.caches.Emptied() // as a snapshot does
+	heard(`["invalidate" (nil)]`)
+	n.hub.caches.sure.Store(n.mono() - 2*int64(doubtMax))
+	n.emptyLonelyCaches() // no quorum has answered for long
+	heard(`["invalidate" (nil)]`)
+	w.Contains("CLIENT LIST", "flags=t", "redir=0")
+}
+
+// TestSlowCache: a client that does not take what it is sent costs no more memory with each key that changes, and drops all that it keeps when it goes on.
+func TestSlowCache(t *testing.T) {
+	n := startNode(t)
+	c := n.caching(t, "BCAST")
+	c.kept["k"] = "old"
+	const messages = 2 * unsentMax >> 20
+	all, long := &n.hub.caches, strings.Repeat("x", 1<<20)
+	for range messages {
+		all.Changed([]mvcc.Change{{Kind: mvcc.ChangePut, Key: []byte(long)}}, nil, 0)
+		all.Tell()
+	}
+	heard := 0
+	for len(c.kept) > 0 {
+		r, err := c.Read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if heard++; r.Elems[1].Nil {
+			clear(c.kept)
+		}
+	}
+	if heard >= messages {
+		t.Errorf("%d messages waited for the client", heard)
+	}
+}
+
+// TestMissedMessages: a client is told to drop all that it keeps only if it has missed a message that was meant for it.
+func TestMissedMessages(t *testing.T) {
+	for _, c := range []struct {
+		proto         resp.Protocol
+		ofOther, want bool
+	}{{resp.RESP2, false, false}, {resp.RESP2, true, true}, {resp.RESP3, false, true}} {
+		s := &Session{proto: c.proto}
+		s.unsent.held = true
+		if s.hearInvalid(nil, c.ofOther); s.unsent.missed != c.want {
+			t.Errorf("RESP%d, redirected %t: missed %t", c.proto, c.ofOther, s.unsent.missed)
+		}
+	}
+}
+
+// TestCachesAreBounded: a key beyond tracking-table-max-keys is dropped, and its client told.
+func TestCachesAreBounded(t *testing.T) {
+	const most = 100
+	n := startNode(t, "--tracking-table-max-keys", strconv.Itoa(most))
+	c, w := n.caching(t), n.dial(t)
+	for i := range 3 * most {
+		key := fmt.Sprint(i)
+		c.Send("GET", key)
+		c.kept[key] = c.reply().String()
+	}
+	until := func(keys int) {
+		t.Helper()
+		talk.Until(t, fmt.Sprint("the client to keep ", keys), func() bool {
+			c.Send("PING")
+			c.reply()
+			return len(c.kept) == keys
+		})
+		if got := w.Field("stats", "tracking_total_keys"); got != int64(keys) {
+			t.Errorf("tracking_total_keys is %d, want %d", got, keys)
+		}
+	}
+	until(most)
+	w.Want("CONFIG SET tracking-table-max-keys 7", "OK")
+	until(7)
+	c.Send("CLIENT", "TRACKING", "OFF")
+	c.reply()
+	if got := w.Field("stats", "tracking_total_keys"); got != 0 {
+		t.Errorf("%d keys are left without a client", got)
+	}
+}

@@ -1,0 +1,151 @@
+package clients
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Package accounts keeps the users. This file applies them to sessions: login and logout, permissions, and commands that change users.
+
+// newUsers returns the users, and gives package accounts the functions of the server that it needs.
+func (svc *Service) newUsers() *accounts.Users {
+	return accounts.New(accounts.Options{
+		Conf: svc.conf, Log: svc.log, Commands: svc.table.ACL(),
+		InForce: svc.usersInForce,
+		Read: func(f func(*keyspace.Space)) bool {
+			defer svc.machine.RUnlock()
+			open := svc.machine.AwaitRLock()
+			if open {
+				f(svc.machine.Space())
+			}
+			return open
+		},
+		Propose: svc.writer.Ask,
+		Changed: svc.reviewSessions,
+		Ended:   svc.reachLoops,
+	})
+}
+
+// usersInForce reports whether the group can have users: all members must run a version that supports them.
+func (svc *Service) usersInForce() bool {
+	return svc.machine != nil && svc.machine.Semantics() >= uint64(keyspace.SemanticsOfUsers)
+}
+
+func (svc *Service) reviewSessions(names []string) {
+	starting := svc.node.Loading.Load()
+	for _, l := range svc.loops {
+		l.post(func() { l.reviewSessions(names, starting) })
+	}
+}
+
+// reviewSessions applies a change of users to the sessions of this loop. names lists the changed users. A session is closed if its user was removed,
+// or may not have one of the session's subscriptions any more. Other permissions need no review, since the next command checks them.
+//
+// If the default user needs no password any more, sessions that have not logged in get the default user. While the node starts, clients may have
+// connected without a password before the node had the group's users. If the group demands a password, these sessions have to log in now.
+func (l *loop) reviewSessions(names []string, starting bool) {
+	open := l.svc.users.Open()
+	for _, s := range l.sessions {
+		switch a := s.user(); {
+		case open && !s.authenticated, !open && starting && s.unasked:
+			s.logOut()
+		case a.User() == nil && a != l.svc.users.Stranger, slices.Contains(names, a.Name) && !s.mayHear():
+			if s.changesUsers { // a command of this session made the change: its reply must leave first
+				s.expelled = true
+			} else {
+				s.close()
+			}
+		}
+	}
+}
+
+// mayHear reports whether the session's user may have all of its subscriptions.
+func (s *Session) mayHear() bool {
+	rights := s.rights()
+	for kind := range hearings {
+		for name := range s.subs.names[kind] {
+			if rights != nil && !rights.Hears([]byte(name), kind == byPattern) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// user returns the account for which the session runs its commands. Any goroutine may ask.
+func (s *Session) user() *accounts.Account { return s.account.Load() }
+
+// rights returns what the user may do, or nil if the user may do everything.
+func (s *Session) rights() *acl.Rights { return s.account.Load().Rights() }
+
+// logIn makes a the session's user.
+func (s *Session) logIn(a *accounts.Account) {
+	s.authenticated, s.unasked = true, false
+	s.account.Store(a)
+	s.info.user.Store(&a.Name)
+}
+
+// logOut gives the session the user of a new connection: the default user if that needs no password, otherwise none.
+func (s *Session) logOut() {
+	if s.svc.users.Open() {
+		s.logIn(s.svc.users.Normal())
+		s.unasked = true
+		return
+	}
+	s.authenticated, s.unasked = false, false
+	s.account.Store(s.svc.users.Stranger)
+	s.info.user.Store(nil)
+}
+
+// reachLoops returns when the loops have run everything that was posted to them before. After a change of users, the sessions that it ends are closed
+// by then.
+func (svc *Service) reachLoops() {
+	done := make(chan struct{}, len(svc.loops))
+	for _, l := range svc.loops {
+		l.post(func() { done <- struct{}{} })
+	}
+	for range svc.loops {
+		<-done
+	}
+}
+
+// ChangeUsers runs a command that changes users, off the loop. The function then is called after a successful change, and returns the reply. If the
+// change removes the session's own user, the session is closed behind the reply.
+func (s *Session) ChangeUsers(change func(now accounts.State) ([]keyspace.User, error), then func() resp.Value) resp.Value {
+	s.wait()
+	s.changesUsers = true
+	s.svc.pool.Run(func() {
+		err := s.svc.users.Change(change)
+		s.loop.post(func() {
+			s.loop.enter()
+			defer s.loop.leave()
+			s.changesUsers = false
+			v := usersFault(err)
+			if err == nil {
+				v = then()
+			}
+			s.finish(v)
+			if s.expelled {
+				s.endBehindReplies()
+			}
+			s.loop.touch(s)
+		})
+	})
+	return resp.None
+}
+
+func usersFault(err error) resp.Value {
+	switch {
+	case err == nil:
+		return resp.None
+	case errors.Is(err, commit.ErrUndecided):
+		return commit.NoQuorum
+	}
+	return resp.Error("ERR " + err.Error())
+}

@@ -1,0 +1,46 @@
+package commit
+
+import (
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Guard refuses commands that may grow the data while one of its fields is set. A command is refused before it is proposed, and never in apply, since
+// the fields may differ from node to node.
+type Guard struct {
+	NoMemory atomic.Bool // the data exceed maxmemory, even without the values that the disk has too
+	NoSpace  atomic.Bool // free disk space is below free-space-reserve
+	OverFull atomic.Bool // the alarm NOSPACE is raised
+	Foreign  atomic.Bool // this node, a cluster of one, has raised the alarm FOREIGN
+	MostFull atomic.Bool // the voters with free disk space are no quorum: see Group.QuorumHasRoom
+}
+
+// The refusals of a Guard.
+var (
+	OutOfMemory   = resp.Error("OOM command not allowed when used memory > 'maxmemory'.")
+	overFullReply = resp.Error("NOSPACE a member's data are above quota-bytes; delete and compact, or raise it; see RAFT ALARM LIST")
+	mostFullReply = resp.Error("NOSPACE the members whose disks have room are no quorum; make room on the others; see RAFT ALARM LIST")
+	noSpaceReply  = resp.Error("NOSPACE free disk space is below free-space-reserve; delete or compact, or make room")
+)
+
+// Busy refuses writes while this node is too far behind to apply them in time. A write with this reply was not proposed.
+var Busy = resp.Error("BUSY this node has not applied yet what is committed, or has too much waiting; the command was not applied, try again")
+
+// Refusal returns the error for commands that may grow the data, or None if they are allowed.
+func (g *Guard) Refusal() resp.Value {
+	switch {
+	case g.Foreign.Load():
+		return resp.Error("READONLY " + members.ClaimedReason)
+	case g.NoSpace.Load():
+		return noSpaceReply
+	case g.OverFull.Load():
+		return overFullReply
+	case g.MostFull.Load():
+		return mostFullReply
+	case g.NoMemory.Load():
+		return OutOfMemory
+	}
+	return resp.None
+}

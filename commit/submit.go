@@ -1,0 +1,117 @@
+package commit
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file has the writes that come from no event loop: expiry, compaction, changes of users, data that are copied from another server.
+
+// ErrUndecided is the error of a request whose batch has failed. The request may or may not have been applied.
+var ErrUndecided = errors.New("server: request was not settled")
+
+// Decided gets the reply to a request in RESP2, or learns that its batch has failed. It must neither block nor keep the reply.
+type Decided = func(reply []byte, failed bool)
+
+// Submit proposes a command of the node itself in the next batch. done may be nil.
+func (w *Writer) Submit(db uint32, args [][]byte, done Decided) {
+	if done == nil {
+		done = func([]byte, bool) {}
+	}
+	w.SubmitFor("", db, args, done)
+}
+
+// SubmitFor is Submit for a command that a client could send. client is the name that the log keeps for its changes. The state machine itself names the
+// changes of internal commands.
+func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided) {
+	batch := w.Batcher.OpenFor(sm.RequestSize(args))
+	if args[0][0] != ' ' {
+		w.credit(batch, client)
+	}
+	batch.Body = sm.AppendCommand(batch.Body, db, args)
+	expect(batch, done)
+	w.Batcher.Done()
+}
+
+// SubmitEncoded proposes a request of about size bytes, which appendTo encodes. client is as for SubmitFor, or empty if the state machine names the
+// changes.
+func (w *Writer) SubmitEncoded(client string, size int, appendTo func([]byte) []byte, done Decided) {
+	batch := w.Batcher.OpenFor(size)
+	if client != "" {
+		w.credit(batch, client)
+	}
+	batch.Body = appendTo(batch.Body)
+	expect(batch, done)
+	w.Done(batch, nil)
+}
+
+// expect adds the op for the request that was just appended to a batch.
+func expect(batch *Batch, done Decided) {
+	batch.Requests++
+	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Owner: done, Proto: resp.RESP2})
+}
+
+// credit appends a client's name to a batch, for the request that is appended next.
+func (w *Writer) credit(batch *Batch, client string) {
+	if w.NamesClients() {
+		batch.Body = batch.Local.Credit(batch.Body, client)
+	}
+}
+
+// NamesClients reports whether log entries may contain the names of clients. They may as soon as all members can read such entries.
+func (w *Writer) NamesClients() bool {
+	return w.machine.Semantics() >= uint64(keyspace.SemanticsOfOrigins)
+}
+
+// Await is Submit for goroutines that may block: never for a loop.
+func (w *Writer) Await(db uint32, args ...[]byte) error {
+	result := make(chan error, 1)
+	w.Submit(db, args, func(reply []byte, failed bool) {
+		switch {
+		case failed:
+			result <- ErrUndecided
+		case len(reply) > 0 && reply[0] == '-':
+			result <- errors.New(string(reply[1:]))
+		default:
+			result <- nil
+		}
+	})
+	return <-result
+}
+
+// Tick moves log time to this node's estimate.
+func (w *Writer) Tick() error { return w.Await(0, []byte(command.Tick)) }
+
+// Ask submits a request and returns its reply, which must be a single line. It blocks, so a loop must not call it.
+func (w *Writer) Ask(args [][]byte) (string, error) {
+	type answer struct {
+		reply string
+		err   error
+	}
+	result := make(chan answer, 1)
+	w.Submit(0, args, func(reply []byte, failed bool) {
+		text := strings.TrimSpace(string(reply))
+		switch {
+		case failed:
+			result <- answer{"", ErrUndecided}
+		case strings.HasPrefix(text, "-"):
+			result <- answer{"", errors.New(strings.TrimPrefix(text, "-ERR "))}
+		default:
+			result <- answer{text, nil}
+		}
+	})
+	a := <-result
+	return a.reply, a.err
+}
+
+// AwaitReadIndex returns when this node has applied everything that was committed before the call. It blocks, so a loop must not call it.
+func (w *Writer) AwaitReadIndex() error {
+	done := make(chan error, 1)
+	w.replica.ReadIndex(func(err error) { done <- err })
+	return <-done
+}

@@ -1,0 +1,43 @@
+// Package pool runs work that is too slow for an event loop. Each piece of work has a goroutine of its own, which ends with it.
+package pool
+
+import "sync"
+
+// poolSize bounds the goroutines that read the disk or walk many keys for sessions.
+const poolSize = 16
+
+// Pool runs work that is too slow for an event loop. If all slots are taken, the goroutine of the work waits for one, and not the loop.
+type Pool struct {
+	slots chan struct{}
+	Heavy func(begins bool) // is called at the beginning and the end of work that takes a processor for long
+}
+
+// New returns an empty pool. heavy may be nil.
+func New(heavy func(begins bool)) *Pool {
+	if heavy == nil {
+		heavy = func(bool) {}
+	}
+	return &Pool{slots: make(chan struct{}, poolSize), Heavy: heavy}
+}
+
+// Run returns at once, and runs fn on a goroutine of its own when a slot is free.
+func (p *Pool) Run(fn func()) {
+	go func() {
+		p.slots <- struct{}{}
+		p.Heavy(true)
+		defer func() {
+			p.Heavy(false)
+			<-p.slots
+		}()
+		fn()
+	}()
+}
+
+// SideBySide runs job(0) to job(n-1), each on a goroutine of its own, and returns when all are done.
+func SideBySide(n int, job func(i int)) {
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() { job(i) })
+	}
+	all.Wait()
+}

@@ -1,0 +1,57 @@
+package server
+
+import "github.com/redoubt-db/redoubt/internal/diagnostics"
+
+// Traffic counts the work of a node since its start.
+type Traffic struct {
+	Answered int64 // commands run since the start or the last CONFIG RESETSTAT
+	Reads    int64 // socket reads that returned data
+	Messages int64 // messages from other members
+	Applied  int64 // requests applied from the log
+}
+
+// Traffic returns the counts. Any goroutine may call it.
+func (srv *Server) Traffic() Traffic {
+	return Traffic{
+		Answered: srv.stats.Commands.Load(), Reads: srv.stats.Reads.Load(),
+		Messages: srv.replica.Messages(), Applied: int64(srv.machine.Stats().Requests),
+	}
+}
+
+// noteLoad samples the counters from which INFO computes rates and the web console draws charts. It is called once a second.
+func (srv *Server) noteLoad() {
+	st := &srv.stats
+	srv.rates.Note(diagnostics.Traffic{At: srv.mono(), Commands: st.Commands.Load(), Input: st.InputBytes.Load(), Output: st.OutputBytes.Load()})
+	if srv.figures.Due() {
+		counts := srv.writer.Batcher.Counts()
+		srv.figures.Note(diagnostics.Load{
+			Commands: st.Commands.Load(), Batches: counts.Batches, Commit: counts.Commit, Memory: srv.memoryReport().used, Disk: int64(srv.diskUsed()),
+		}, srv.clock.Wall())
+	}
+}
+
+// resetStats implements CONFIG RESETSTAT.
+func (srv *Server) resetStats() {
+	srv.stats.Reset()
+	srv.stats.ExpiredBefore.Store(srv.expiredKeys())
+	srv.stats.EvictedBefore.Store(srv.evictedKeys())
+	srv.machine.Lookups.Reset()
+}
+
+// expiredKeys returns how many keys have expired since the process started.
+func (srv *Server) expiredKeys() uint64 {
+	defer srv.machine.RUnlock()
+	if !srv.machine.RLock() {
+		return 0
+	}
+	return srv.machine.Space().Expired
+}
+
+// evictedKeys returns how many keys were evicted since the process started.
+func (srv *Server) evictedKeys() uint64 {
+	defer srv.machine.RUnlock()
+	if !srv.machine.RLock() {
+		return 0
+	}
+	return srv.machine.Space().Evicted
+}
