@@ -25,6 +25,7 @@ type ReadCall struct {
 	room      []resp.Value
 
 	allowance mvcc.Allowance
+	Budget    keyspace.Budget // of the request's reads
 }
 
 // Within limits the memory that the reply takes; 0 is no limit. A larger reply panics with mvcc.ErrAllowance or resp.ErrTooLong.
@@ -52,6 +53,8 @@ type WriteCall struct {
 
 	// Unheard means that nobody waits for the reply, so data that only the reply needs is not read from disk.
 	Unheard bool
+
+	Reads *keyspace.Budget // for a script that only reads, since its steps may differ between members
 }
 
 // Reset makes c the call of args on view, so that one ReadCall serves many commands.

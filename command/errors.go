@@ -35,6 +35,7 @@ const (
 	errWrongType Error = "WRONGTYPE Operation against a key holding the wrong kind of value"
 	errNoSuchKey Error = "ERR no such key"
 	errTooLong   Error = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+	errTooSlow   Error = "ERR the request takes more steps than request-steps-max allows: raise it, or do the work in parts"
 	errTooMuch   Error = "ERR the request would write more than max-result-size allows; where that is 0, a quarter of the memory of the member that has least: raise it, or do the work in parts"
 	errOverflow  Error = "ERR increment or decrement would overflow"
 	errDecrement Error = "ERR decrement would overflow"
@@ -69,6 +70,7 @@ var texts = []struct {
 	{keyspace.ErrNaN, errNaN},
 	{keyspace.ErrTooLong, errTooLong},
 	{keyspace.ErrTooMuch, errTooMuch},
+	{keyspace.ErrTooSlow, errTooSlow},
 	{keyspace.ErrInfinite, errValueInfinite},
 	{keyspace.ErrAddedOverflow, errAddedOverflow},
 	{keyspace.ErrAddedInfinite, errAddedInfinite},

@@ -171,6 +171,9 @@ func hGetEx(c *WriteCall) (resp.Value, error) {
 // copyOf returns a copy of the value of a field, or null. The value may change before the reply is written.
 func copyOf(c *WriteCall, h *keyspace.Hash, field []byte) resp.Value {
 	e, ok := h.Lookup(field)
+	if ok {
+		c.Tx.Copies(e.Len()) // on every member
+	}
 	if !ok || c.Unheard {
 		return resp.Null()
 	}

@@ -109,6 +109,7 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 			defer func() { view.Pauses = false }()
 		}
 	}
+	view.Budget().BeginCall()
 	n.read.Reset(argv, view, p)
 	v, err := spec.Read(&n.read)
 	if n.Tx != nil {
@@ -123,6 +124,7 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 
 func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	mark, before := n.Tx.Mark(), n.Tx.Work()
+	n.Tx.Budget().BeginCall()
 	n.write.Reset(argv, n.Tx, p)
 	v, err := spec.Write(&n.write)
 	n.work += n.Tx.Work() - before

@@ -124,6 +124,7 @@ func sortInto(c *WriteCall) (resp.Value, error) {
 	}
 	var copies [][]byte
 	for _, item := range items {
+		c.Tx.Copies(len(item))
 		copies = append(copies, append([]byte{}, item...))
 	}
 	if len(copies) == 0 {

@@ -130,6 +130,7 @@ func get(c *ReadCall) (resp.Value, error) {
 // oldString returns the present string at key as a reply. It copies the string, since the write that follows may free the store's own copy.
 func oldString(tx *keyspace.Tx, key []byte) (resp.Value, error) {
 	value, ok, err := tx.ReadString(key)
+	tx.Copies(len(value))
 	return bulkOrNull(bytes.Clone(value), ok), err
 }
 

@@ -260,6 +260,7 @@ func getEX(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
+	c.Tx.Copies(len(value))
 	old := resp.Bulk(bytes.Clone(value))
 	if l == lifePersist {
 		c.Tx.Persist(c.At(1))

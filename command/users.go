@@ -54,7 +54,14 @@ func runAs(c *WriteCall) (resp.Value, error) {
 	}
 	rights := c.Scripting.rights(c.Tx.UserLine(string(whole[1])))
 	if spec.Write == nil { // EVAL_RO in a transaction has no Write
+		if c.Unheard {
+			return resp.None, nil
+		}
 		view := c.Tx.View()
+		view.Within(nil)
+		if view.SpendFrom(c.Reads); c.Reads != nil {
+			c.Reads.BeginCommand()
+		}
 		read := ReadCall{Scripting: c.Scripting, Caller: Caller{Rights: rights}}
 		read.Reset(whole[2:], &view, c.Proto)
 		v, err := spec.Read(&read)

@@ -49,6 +49,8 @@ func redoubtDirectives() []Directive {
 			Summary: "Largest write, or whole MULTI block. A larger one is refused before it is proposed."},
 		{Name: "max-result-size", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "How much a command, or a whole MULTI block, may write, as [operations.md](operations.md#memory) counts it; 0 is a quarter of the memory of the member that has the least."},
+		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
+			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its keys](operations.md#what-one-request-may-take); 0 follows the memory of the member that has the least."},
 		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "200000000", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Steps that one run of a script may take, of about 5 ns each. If it needs more, it ends with an error and its writes are undone. No other client is served while a script runs."},
 		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "128mb", Scope: Cluster, Mutable: true, Meaning: Active,

@@ -154,6 +154,7 @@ func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 		}
 		sources[i], n = s, max(n, len(s))
 		tx.work.read(len(s))
+		tx.work.more(op.scratch(len(s)) / bytesOfStep) // the result and its scratch are read again
 	}
 	if n == 0 {
 		if tx.Delete(dest) {
@@ -197,8 +198,15 @@ func (op BitOp) of(sources [][]byte, n int) []byte {
 	if op == BitNot {
 		invert(out)
 	}
+	rest := out // behind it are only zeros that stay
 	for _, s := range others {
-		combine(op, out, s)
+		if op == BitAnd {
+			s = s[:min(len(s), len(rest))]
+			combine(op, rest, s)
+			rest = rest[:len(s)]
+		} else {
+			combine(op, out, s)
+		}
 	}
 	return out
 }

@@ -38,23 +38,27 @@ func MemoryNode(name string) (node uint64, ok bool) {
 
 // bounds are the limits that the group's directives set on requests.
 type bounds struct {
-	stringBytes int   // of one string
-	resultBytes int64 // of one request
+	stringBytes  int   // of one string
+	resultBytes  int64 // of one request
+	requestSteps int64 // see Budget
 }
 
 func boundsOf(config map[string]string) bounds {
-	b := bounds{StringBytesMax, math.MaxInt64}
+	b := bounds{StringBytesMax, math.MaxInt64, requestStepsMost}
+	for name, value := range config { // the minimum does not depend on the order
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n > 0 && strings.HasPrefix(name, memoryPrefix) {
+			b.resultBytes = min(b.resultBytes, n/resultShare)
+			b.requestSteps = min(b.requestSteps, max(n/memoryOfStep, requestStepsLeast))
+		}
+	}
 	if n, err := strconv.ParseInt(config["proto-max-bulk-len"], 10, 64); err == nil && n > 0 {
 		b.stringBytes = int(min(n, StringBytesMax))
 	}
 	if n, err := strconv.ParseInt(config["max-result-size"], 10, 64); err == nil && n > 0 {
 		b.resultBytes = n
-		return b
 	}
-	for name, value := range config { // the minimum does not depend on the order
-		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n > 0 && strings.HasPrefix(name, memoryPrefix) {
-			b.resultBytes = min(b.resultBytes, n/resultShare)
-		}
+	if n, err := strconv.ParseInt(config["request-steps-max"], 10, 64); err == nil && n > 0 {
+		b.requestSteps = n
 	}
 	return b
 }
@@ -66,6 +70,17 @@ func (tx *Tx) Bounded(is bool) {
 		tx.mv.Within(&tx.allowance)
 	} else {
 		tx.mv.Within(nil)
+		tx.work.budget = nil
+	}
+}
+
+// BeginCommand makes the steps of a bounded command count for the request's budget. If the commands before have exceeded the budget or the
+// allowance, it panics as they did.
+func (tx *Tx) BeginCommand() {
+	if tx.Since(SemanticsOfWork) {
+		tx.allowance.Take(0)
+		tx.work.budget = &tx.space.budget
+		tx.work.budget.BeginCommand()
 	}
 }
 

@@ -63,6 +63,7 @@ func (v *View) dumped(key []byte) (*rdb.Value, bool) {
 		return nil, false
 	}
 	if it.Type == mvcc.String {
+		v.work.more(it.Len / bytesCopiedOfStep)
 		return &rdb.Value{Type: rdb.String, String: v.Value(it)}, v.need&NeedDisk == 0
 	}
 	v.noteUse(it)

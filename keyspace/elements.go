@@ -64,6 +64,13 @@ func (tx *Tx) newElements(key []byte, t mvcc.Type) elements {
 // now returns the present collection. The key must be live. What the collection returns is valid until the next change.
 func (e *elements) now() mvcc.Collection { return e.tx.mv.Collection(e.it) }
 
+// searched is now for a walk that may pass all elements.
+func (e *elements) searched() mvcc.Collection {
+	c := e.now()
+	e.tx.work.budget.use(&c)
+	return c
+}
+
 // Exists reports whether the key exists.
 func (e *elements) Exists() bool { return e.live }
 

@@ -46,23 +46,17 @@ func (v *View) History(key []byte, r HistoryRange, fn func(version mvcc.Version,
 
 // historyPage shows the versions after last. It returns the last one shown, and whether there may be more.
 func (v *View) historyPage(key []byte, r *HistoryRange, last mvcc.Revision, fn func(mvcc.Version, []byte)) (mvcc.Revision, bool) {
-	from, to := r.From, r.To
+	from, to := mvcc.Revision{Main: r.From}, mvcc.EndOf(r.To)
 	switch {
 	case last.IsZero():
 	case r.NewestFirst:
-		to = last.Main
+		to = last.Previous()
 	default:
-		from = last.Main
+		from = last.Next()
 	}
-	begin, n := last, 0
-	v.mv.History(v.ks, key, from, to, r.NewestFirst, func(version mvcc.Version) bool {
-		if order := version.Mod.Compare(begin); !begin.IsZero() && (order == 0 || order > 0 == r.NewestFirst) {
-			return true
-		}
-		var value []byte
-		if !version.Tombstone {
-			value = append([]byte{}, v.Value(version.Item)...)
-		}
+	n := 0
+	v.mv.Versions(v.ks, key, from, to, r.NewestFirst, func(version mvcc.Version) bool {
+		value := v.pastValue(&version)
 		fn(version, value)
 		last = version.Mod
 		n++
@@ -70,6 +64,28 @@ func (v *View) historyPage(key []byte, r *HistoryRange, last mvcc.Revision, fn f
 	})
 	r.Count -= n
 	return last, n == historyPage && r.Count > 0
+}
+
+// historyBytes is the memory of one change while the reply to HISTORY is made, without its name and value.
+const historyBytes = 256
+
+// stepsOfRecord is what reading a change from the disk counts for.
+const stepsOfRecord = 200
+
+// showPast counts a change whose name and value have that many bytes.
+func (v *View) showPast(bytes int) {
+	if v.reader {
+		v.allowance.Take(historyBytes + bytes)
+		v.work.more(stepsOfRecord)
+	}
+}
+
+// pastValue returns a copy of a version's value, or nil for a tombstone.
+func (v *View) pastValue(version *mvcc.Version) []byte {
+	if v.showPast(version.Len); version.Tombstone {
+		return nil
+	}
+	return append([]byte{}, v.Value(version.Item)...)
 }
 
 // Compact makes views below main revision rev invalid and releases what only they could see. It returns mvcc.ErrCompacted if rev is compacted

@@ -59,9 +59,6 @@ func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange,
 		ok, next = v.mv.HadElements(v.ks, key, next, historySteps)
 	}
 	if ok {
-		if r.NewestFirst && r.Count > 0 && r.Count <= historySteps {
-			r.From = max(r.From, v.mv.ChangedSince(v.ks, key, r.To, r.Count))
-		}
 		list, err = v.allChanges(key, r)
 	}
 	if !ok || err != nil {
@@ -91,57 +88,78 @@ type tenure struct {
 	end       mvcc.Revision // the first version without it; zero if there is none yet
 }
 
-// enough reports whether n of the oldest changes are as many as were asked for.
-func (r *HistoryRange) enough(n int) bool { return r.Count > 0 && !r.NewestFirst && n >= r.Count }
+// enough reports whether n changes are as many as were asked for.
+func (r *HistoryRange) enough(n int) bool { return r.Count > 0 && n >= r.Count }
 
-// allChanges returns the versions of a key and the changes of its elements. The first one is the version that the key had before r.From, if
-// any; the others are in no order. The oldest r.Count changes are complete; later ones may be missing or belong to another name. It pauses
-// after each page, so it looks collections up again by the version that has them.
+// allChanges returns the versions of a key and the changes of its elements, in no order. One may be the version that the key had before
+// r.From. The first r.Count changes in the order of r are complete; others may be missing or belong to another name. It pauses after each
+// page, so it looks collections up again by the version that has them.
 func (v *View) allChanges(key []byte, r HistoryRange) (list []ElementChange, err error) {
-	own := HistoryRange{From: r.From, To: r.To, Count: math.MaxInt}
-	if r.From > 0 {
-		v.mv.History(v.ks, key, 0, r.From-1, true, func(row mvcc.Version) bool {
-			own.From = row.Mod.Main
-			return false
-		})
-	}
 	var tenures []tenure
 	note := func(row mvcc.Version, value []byte) {
-		if row.Mod.Main < r.From {
-			list = list[:0]
-		}
 		list = append(list, v.ownChange(&row, value))
 		tenures = v.noteTenure(tenures, &row)
 	}
-	for last, more := (mvcc.Revision{}), true; more && !r.enough(len(list)-2); v.pause() { // one more is before r.From, and the last may have no end yet
+	own := HistoryRange{From: r.From, To: r.To, Count: math.MaxInt}
+	// Two more than r.Count are read: one is before r.From, and the last may have no end yet.
+	for last, more := v.lastUnneeded(key, &r), true; more && (r.NewestFirst || !r.enough(len(list)-2)); v.pause() {
 		if v.mv.Err() != nil {
 			return nil, mvcc.ErrCompacted // compaction passed the view meanwhile
 		}
 		last, more = v.historyPage(key, &own, last, note)
 	}
 	rows := len(list)
-	if r.From > 0 && v.mv.Err() == nil && v.lostChanges(key, tenures, r.From) {
-		return nil, mvcc.ErrCompacted
+	lost := r.From > 0 && v.mv.Err() == nil && v.lostChanges(key, tenures, r.From)
+	if r.NewestFirst {
+		slices.Reverse(tenures)
 	}
-	for i := range tenures {
-		behind := mvcc.Revision{Main: max(r.From, 1) - 1, Sub: math.MaxUint32}
-		if end := tenures[i].end; !end.IsZero() && end.Compare(behind) < 0 {
-			continue
-		}
-		if first := tenures[i].from; first.Compare(behind) > 0 {
-			behind = first
-		}
+	for _, t := range tenures {
+		t.narrow(&r)
 		for more := true; more && !r.enough(len(list)-rows); v.pause() {
 			if v.mv.Err() != nil {
 				return nil, mvcc.ErrCompacted
 			}
-			list, more = v.elementPage(list, key, &tenures[i], behind, r.To)
-			if more {
-				behind = list[len(list)-1].Rev
-			}
+			list, more = v.elementPage(list, key, &t, r.NewestFirst)
 		}
 	}
+	if lost && !(r.NewestFirst && r.enough(countAfter(list, r.From))) {
+		return nil, mvcc.ErrCompacted
+	}
 	return list, nil
+}
+
+// lastUnneeded returns the revision up to which allChanges needs no version of the key, or zero.
+func (v *View) lastUnneeded(key []byte, r *HistoryRange) (last mvcc.Revision) {
+	if r.NewestFirst && r.Count > 0 && r.Count <= historySteps {
+		last = v.mv.BeforeNewest(v.ks, key, r.To, r.Count)
+	}
+	if last.Main < r.From {
+		v.mv.History(v.ks, key, 0, r.From-1, true, func(row mvcc.Version) bool {
+			last = row.Mod.Previous()
+			return false
+		})
+	}
+	return last
+}
+
+// countAfter returns how many changes are newer than a main revision.
+func countAfter(list []ElementChange, main uint64) (n int) {
+	for i := range list {
+		if list[i].Rev.Main > main {
+			n++
+		}
+	}
+	return n
+}
+
+// narrow cuts a tenure to the part within a range, so that it has an end.
+func (t *tenure) narrow(r *HistoryRange) {
+	if t.from.Main < r.From {
+		t.from = mvcc.Revision{Main: r.From}
+	}
+	if t.end.IsZero() || t.end.Main > r.To {
+		t.end = mvcc.EndOf(r.To)
+	}
 }
 
 // lostChanges reports whether elements changed exactly at the compacted revision. Their new values may still be known then, but not what was
@@ -155,9 +173,9 @@ func (v *View) lostChanges(key []byte, tenures []tenure, from uint64) (lost bool
 		if t.from.Main > from || !t.end.IsZero() && t.end.Main < from {
 			continue
 		}
-		v.mv.History(v.ks, key, t.row.Main, t.row.Main, false, func(version mvcc.Version) bool {
-			lost = lost || version.Mod == t.row && v.mv.ElementsChangedAt(version.Item, from)
-			return version.Mod != t.row
+		v.mv.Versions(v.ks, key, t.row, t.row, false, func(version mvcc.Version) bool {
+			lost = lost || v.mv.ElementsChangedAt(version.Item, from)
+			return false
 		})
 	}
 	return lost
@@ -195,21 +213,18 @@ func (v *View) noteTenure(list []tenure, row *mvcc.Version) []tenure {
 	return append(list, tenure{id: id, from: row.Mod, row: row.Mod})
 }
 
-// elementPage appends the next changes of the elements in a tenure, and reports whether there may be more. If compaction has passed the tenure
-// meanwhile, there are none.
-func (v *View) elementPage(list []ElementChange, key []byte, t *tenure, behind mvcc.Revision, to uint64) ([]ElementChange, bool) {
-	if !t.end.IsZero() {
-		to = min(to, t.end.Main)
-	}
+// elementPage appends the next changes of the elements in a narrowed tenure, cuts them off the tenure, and reports whether there may be more.
+// If compaction has passed the tenure meanwhile, there are none.
+func (v *View) elementPage(list []ElementChange, key []byte, t *tenure, newestFirst bool) ([]ElementChange, bool) {
 	n := 0
-	v.mv.History(v.ks, key, t.row.Main, t.row.Main, false, func(version mvcc.Version) bool {
-		if version.Mod != t.row {
-			return true
-		}
-		v.mv.ElementHistory(version.Item, behind, to, func(e *mvcc.ElementEvent) bool {
+	v.mv.Versions(v.ks, key, t.row, t.row, false, func(version mvcc.Version) bool {
+		v.mv.ElementChanges(version.Item, t.from, t.end, newestFirst, func(e *mvcc.ElementEvent) bool {
+			v.showPast(len(e.Name) + len(e.Value))
 			rev := mvcc.Revision{Main: e.Main, Sub: e.Sub}
-			if !t.end.IsZero() && rev.Compare(t.end) > 0 {
-				return false
+			if newestFirst {
+				t.end = rev.Previous()
+			} else {
+				t.from = rev.Next()
 			}
 			list = append(list, ElementChange{
 				Rev: rev, Type: version.Type, Element: e.Element, OfElement: true, Removed: e.Removed, changes: e.Changes,

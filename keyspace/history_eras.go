@@ -104,7 +104,7 @@ func (v *View) changes(key []byte, r HistoryRange) ([]ElementChange, error) {
 // rebound returns what happened to a key when the database was bound to another keyspace; false if the key existed neither before nor after.
 func (v *View) rebound(key []byte, old, next *era) (c ElementChange, ok bool) {
 	if row, live := v.lastBefore(next.ks, key, next.from); live {
-		c = v.ownChange(&row, append([]byte{}, v.Value(row.Item)...))
+		c = v.ownChange(&row, v.pastValue(&row))
 		if c.Rev, c.Created = next.from, false; row.Type.HasElements() {
 			c.Version += v.mv.ChangesBefore(row.Item, next.from)
 		}
@@ -116,10 +116,7 @@ func (v *View) rebound(key []byte, old, next *era) (c ElementChange, ok bool) {
 
 // lastBefore returns the newest version of a key before a revision; false if the key did not exist.
 func (v *View) lastBefore(ks mvcc.Keyspace, key []byte, rev mvcc.Revision) (row mvcc.Version, live bool) {
-	v.mv.History(ks, key, 0, rev.Main, true, func(version mvcc.Version) bool {
-		if version.Mod.Compare(rev) > 0 {
-			return true
-		}
+	v.mv.Versions(ks, key, mvcc.Revision{}, rev, true, func(version mvcc.Version) bool {
 		row, live = version, !version.Tombstone
 		return false
 	})

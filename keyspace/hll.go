@@ -55,6 +55,7 @@ func (tx *Tx) AddHLL(key []byte, elements [][]byte) (bool, error) {
 	for _, element := range elements {
 		i, rank := hllRank(element)
 		raised := false
+		tx.work.sparse(h)
 		if h, raised, err = h.raise(i, rank, most); err != nil {
 			return false, err
 		}
@@ -80,6 +81,7 @@ func (tx *Tx) hllCopy(key []byte) (mvcc.Item, HLL, error) {
 	if _, err := asHLL(tx.Value(it)); err != nil {
 		return it, nil, err
 	}
+	tx.Copies(it.Len - hllDenseBytes) // a corrupted value may have any length
 	return it, HLL(tx.grown(it, it.Len)), nil
 }
 
@@ -100,6 +102,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		if err != nil {
 			return err
 		}
+		tx.work.more(len(h))
 		dense = dense || !h.Sparse()
 		if !union.unite(h) {
 			return ErrHLLCorrupted
@@ -119,6 +122,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		if rank == 0 {
 			continue
 		}
+		tx.work.sparse(h)
 		if h, _, err = h.raise(i, rank, most); err != nil {
 			return err
 		}
@@ -180,6 +184,7 @@ func (v *View) hll(key []byte) (HLL, bool, error) {
 		return nil, false, nil
 	}
 	h, err := asHLL(s)
+	v.work.more(len(h))
 	return h, err == nil, err
 }
 
@@ -189,4 +194,11 @@ func asHLL(s []byte) (HLL, error) {
 		return nil, ErrNotHLL
 	}
 	return HLL(s), nil
+}
+
+// sparse counts the search for a register, which passes half of a sparse HyperLogLog.
+func (m meter) sparse(h HLL) {
+	if h.Sparse() {
+		m.more(len(h) / 2)
+	}
 }

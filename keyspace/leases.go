@@ -169,6 +169,8 @@ func (v *View) LeaseKeys(id uint64) []LeaseKey {
 		numbers[b.Keyspace] = b.Database
 	}
 	keys := v.space.attached(id)
+	v.searchKeys()
+	v.work.more(len(keys) * stepsOfSort)
 	for i := range keys {
 		keys[i].Key, keys[i].DB = v.stay(keys[i].Key), numbers[keys[i].keyspace]
 	}

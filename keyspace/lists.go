@@ -153,7 +153,7 @@ func (l *List) Insert(before bool, pivot, item []byte) bool {
 		return false
 	}
 	rank, found := -1, false
-	l.now().Ascend(0, func(e *mvcc.Element) bool {
+	l.searched().Ascend(0, func(e *mvcc.Element) bool {
 		rank++
 		found = l.is(e, pivot)
 		return !found
@@ -234,9 +234,9 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 		return count == 0 || int64(len(found)) < limit
 	}
 	if count < 0 {
-		l.now().Descend(l.Len()-1, collect)
+		l.searched().Descend(l.Len()-1, collect)
 	} else {
-		l.now().Ascend(0, collect)
+		l.searched().Ascend(0, collect)
 	}
 	for _, e := range found {
 		l.remove(e)

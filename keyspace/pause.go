@@ -68,10 +68,12 @@ func (v *View) open(it mvcc.Item) mvcc.Collection {
 // hold is open with an error: the collection is too large, or it was of the past and compaction passed the view while it was made.
 func (v *View) hold(it mvcc.Item) (c mvcc.Collection, err error) {
 	if !v.Pauses {
-		return v.mv.PastCollection(it)
-	}
-	if c, err = v.mv.Hold(it, v.pauseFor, v.held...); err == nil {
+		c, err = v.mv.PastCollection(it)
+	} else if c, err = v.mv.Hold(it, v.pauseFor, v.held...); err == nil {
 		v.held = append(v.held, c)
+	}
+	if err == nil {
+		v.work.budget.use(&c)
 	}
 	return c, err
 }

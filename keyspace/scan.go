@@ -20,6 +20,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 		}
 		return nil
 	}
+	v.searchKeys()
 	if v.Pauses {
 		if p, ok := v.pin(); ok {
 			keys, ok := p.keysInSteps(prefix, pattern)
@@ -102,6 +103,7 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 		v.need |= NeedLong
 		return 0
 	}
+	v.searchKeys()
 	if cursor == 0 && v.scanPrefix(count, pattern, fn) {
 		return 0
 	}

@@ -34,6 +34,9 @@ const (
 	// groups, or be refused while a group needs it; producers can send an entry again without adding it twice; and XREADGROUP can claim
 	// idle entries.
 	SemanticsOfNewerStreams
+
+	// SemanticsOfWork bounds the steps of a request: see Budget. What a script writes is bounded whoever runs it.
+	SemanticsOfWork
 	semanticsEnd
 )
 

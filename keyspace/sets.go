@@ -91,7 +91,7 @@ func (s *Set) Members() Members {
 	if !s.live {
 		return Members{}
 	}
-	return Members{c: s.now(), there: true, ints: s.it.Hint == HintCompact, work: &s.tx.work}
+	return Members{c: s.searched(), there: true, ints: s.it.Hint == HintCompact, work: s.tx.work, linear: s.tx.Since(SemanticsOfWork)}
 }
 
 // StoreSet replaces the value of key by a set of those members, and raises the event. The names must be different, and must not alias the old
@@ -114,10 +114,11 @@ func (tx *Tx) StoreSet(key []byte, names [][]byte, event string) {
 
 // Members is a set for reading. The zero value stands for an absent key.
 type Members struct {
-	c     mvcc.Collection
-	there bool
-	ints  bool // all are integers, and Redis would return them in numerical order
-	work  *Work
+	c      mvcc.Collection
+	there  bool
+	ints   bool // all are integers, and Redis would return them in numerical order
+	linear bool // combinations take the ways of SemanticsOfWork, which give the same results in fewer steps
+	work   meter
 }
 
 // SetAt returns the set at key, which is empty if there is none; ErrWrongType if it is of another type. It is valid as long as the view.
@@ -130,7 +131,7 @@ func (v *View) SetAt(key []byte) (Members, error) {
 		return Members{}, ErrWrongType
 	}
 	v.noteUse(it)
-	return Members{c: v.open(it), there: true, ints: it.Hint == HintCompact, work: v.work}, nil
+	return Members{c: v.open(it), there: true, ints: it.Hint == HintCompact, work: v.work, linear: v.Since(SemanticsOfWork)}, nil
 }
 
 // Exists reports whether the key exists.
@@ -153,6 +154,7 @@ func (m *Members) Has(name []byte) bool {
 		return false
 	}
 	m.work.lookUp(1)
+	m.work.name(name)
 	_, ok := m.c.Lookup(name)
 	return ok
 }
@@ -183,6 +185,7 @@ func (m *Members) each(fn func(name []byte) bool) {
 	if m.there {
 		m.c.Ascend(0, func(e *mvcc.Element) bool {
 			m.work.walk(1)
+			m.work.name(e.Name)
 			return fn(e.Name)
 		})
 	}

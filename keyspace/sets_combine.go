@@ -1,13 +1,17 @@
 package keyspace
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
 
 // Combine calls fn once for each member of a combination of sets, until fn returns false.
 type Combine func(sets []Members, fn func(name []byte) bool)
 
 // Inter finds the members that all sets have. It walks over the smallest set.
 func Inter(sets []Members, fn func(name []byte) bool) {
-	sets = slices.Clone(sets)
+	sets = distinct(sets)
 	slices.SortStableFunc(sets, func(a, b Members) int { return a.Len() - b.Len() })
 	sets[0].All(func(name []byte) bool {
 		for i := range sets[1:] {
@@ -19,11 +23,38 @@ func Inter(sets []Members, fn func(name []byte) bool) {
 	})
 }
 
+// distinct returns a copy of sets without those that were named before.
+func distinct(sets []Members) []Members {
+	met := map[mvcc.Revision]bool{}
+	return slices.DeleteFunc(slices.Clone(sets), func(m Members) bool {
+		again := m.linear && met[m.c.ID]
+		met[m.c.ID] = true
+		return again
+	})
+}
+
+// diffLookups is the number of sets in which a difference always looks up each member of the first. It walks over further sets if they are
+// smaller than the first. So the work follows the sum of the sizes, and not their product.
+const diffLookups = 4
+
 // Diff finds the members of the first set that no other set has.
 func Diff(sets []Members, fn func(name []byte) bool) {
-	others := slices.DeleteFunc(slices.Clone(sets[1:]), func(m Members) bool { return !m.there })
+	others := slices.DeleteFunc(distinct(sets[1:]), func(m Members) bool { return !m.there })
 	slices.SortStableFunc(others, func(a, b Members) int { return b.Len() - a.Len() })
+	gone := map[string]bool{}
+	for n := len(others); sets[0].linear && n > diffLookups && others[n-1].Len() < sets[0].Len(); n-- {
+		others[n-1].each(func(name []byte) bool {
+			if sets[0].Has(name) {
+				gone[string(name)] = true
+			}
+			return true
+		})
+		others = others[:n-1]
+	}
 	sets[0].All(func(name []byte) bool {
+		if gone[string(name)] {
+			return true
+		}
 		for i := range others {
 			if others[i].Has(name) {
 				return true
@@ -38,7 +69,7 @@ const unionLookups = 4
 
 // Union finds the members of all sets together. If all are integers, they come in numerical order.
 func Union(sets []Members, fn func(name []byte) bool) {
-	sets = slices.DeleteFunc(slices.Clone(sets), func(m Members) bool { return !m.there })
+	sets = slices.DeleteFunc(distinct(sets), func(m Members) bool { return !m.there })
 	if slices.ContainsFunc(sets, func(m Members) bool { return !m.ints }) {
 		unionEach(sets, fn)
 		return

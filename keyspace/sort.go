@@ -74,6 +74,9 @@ func (v *View) sort(key []byte, s Sorting) ([][]byte, error) {
 	if err != nil || v.Long(c.Len()) {
 		return nil, err
 	}
+	if s.By != nil || len(s.Get) > 0 {
+		v.searchKeys()
+	}
 	as := s.By != nil && !bytes.ContainsRune(s.By, '*')
 	if as && it.Type == mvcc.Set && s.Ordered {
 		as, s.Alpha, s.By = false, true, nil
@@ -102,6 +105,7 @@ func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortI
 		if t == mvcc.List {
 			item = v.ElementValue(c, e)
 		}
+		v.work.name(item)
 		list = append(list, sortItem{item: item})
 		return true
 	})
@@ -123,6 +127,7 @@ func (v *View) weigh(list []sortItem, s *Sorting) error {
 				continue
 			}
 		}
+		v.work.more(stepsOfSort + (len(by)+len(list[i].item))/bytesOfStep)
 		if s.Alpha {
 			list[i].by = by
 			continue
@@ -208,6 +213,7 @@ func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
 // byPattern returns the string at the key that the pattern makes of an element, or the field of a hash if the pattern has "->". It returns nil
 // if there is none. "#" stands for the element itself.
 func (v *View) byPattern(pattern, item []byte) []byte {
+	v.work.more(stepsOfWalk + (len(pattern)+len(item))/bytesOfStep)
 	if string(pattern) == "#" {
 		return item
 	}
@@ -241,6 +247,7 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 	if !ok || e.Deadline != 0 && !v.before(e.Deadline) {
 		return nil
 	}
+	v.work.more(stepsOfLookup + e.Len()/bytesOfStep)
 	return v.stay(v.ElementValue(&c, &e))
 }
 

@@ -40,6 +40,7 @@ type Space struct {
 	lost   leaseless
 	fields fieldDeadlines
 	tx     Tx     // reused: one request is applied at a time
+	budget Budget // of tx
 	entry  []byte // buffer for an entry of a stream, for the same reason
 
 	semantics Semantics         // in force, the same on every replica; changes only under the store's lock

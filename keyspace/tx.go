@@ -26,7 +26,8 @@ type Tx struct {
 	told       Class    // events that have subscribers
 	used       mvcc.Ref // the key whose use was counted last
 	lookups    Lookups  // of reads
-	work       Work     // without that of changes
+	steps      Work     // without those of changes
+	work       meter
 	loaded     loaded
 	allowance  mvcc.Allowance // what the request may still make: see Bounded
 	readOnly   bool           // see ReadOnly
@@ -51,6 +52,8 @@ func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 	tx.now, tx.passed, tx.counted, tx.rng.state, tx.views.state, tx.newsBefore = now, now, now, seed, ^seed, len(s.news.list)
 	tx.lastMicros = s.micros
 	tx.allowance = mvcc.Allow(s.bounds.resultBytes)
+	tx.work.steps = &tx.steps
+	s.budget.Reset(s.bounds.requestSteps)
 	tx.overdue = s.due.reached(now) || s.fields.reached(now)
 	if s.hearing {
 		tx.told = s.classes
@@ -210,7 +213,7 @@ func (tx *Tx) track() {
 func (tx *Tx) View() View {
 	tx.track()
 	return View{space: tx.space, mv: tx.mv.View(), now: tx.passed, estimate: tx.passed, db: tx.db, ks: tx.ks, mayLoad: true, Seed: tx.views.next(),
-		allowance: tx.mv.Allowance(), work: &tx.work}
+		allowance: tx.mv.Allowance(), work: tx.work}
 }
 
 // Changes returns the changes made so far. They are valid until Commit or Abort.

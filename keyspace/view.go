@@ -32,10 +32,11 @@ type View struct {
 	tally      *Lookups          // counts look-ups; nil means the field lookups
 	held       []mvcc.Collection // of a view that pauses: what it has read, until Release
 	loaded     loaded
-	work       *Work // counts steps; nil if they are not counted
+	work       meter
 
 	allowance *mvcc.Allowance // of memory for the answer; nil means no limit
 	reader    bool            // the view belongs to a reader, so it may count sizes that differ between members
+	gapped    bool            // a value with gaps was loaded. The first one is not counted, so that GETBIT can read any bitmap
 }
 
 // Within limits the memory of the answer. Beyond it, calls panic with mvcc.ErrAllowance.
@@ -190,9 +191,10 @@ func (v *View) Peek(it mvcc.Item) []byte {
 	if b, ok := v.loaded.find(&it); ok {
 		return b
 	}
-	if v.reader {
+	if v.reader && (!it.MayHaveGaps() || v.gapped) {
 		v.allowance.Take(it.Len)
 	}
+	v.gapped = v.gapped || it.MayHaveGaps()
 	b, err := v.mv.Load(it)
 	if err != nil {
 		panic(&DiskError{err})
@@ -203,6 +205,9 @@ func (v *View) Peek(it mvcc.Item) []byte {
 
 // Loaded returns the values that the view has read from disk, for sm.Machine.Warm.
 func (v *View) Loaded() []mvcc.Loaded { return v.loaded }
+
+// Reuse lets the view find values that were read from disk before. Loaded returns them too.
+func (v *View) Reuse(values []mvcc.Loaded) { v.loaded = values }
 
 // loadedMax is how many values one read may bring back into memory.
 const loadedMax = 64
@@ -220,7 +225,7 @@ func (l loaded) find(it *mvcc.Item) (value []byte, ok bool) {
 }
 
 func (l *loaded) add(it *mvcc.Item, value []byte) {
-	if it.Ref != 0 && len(*l) < loadedMax {
+	if it.Ref != 0 && len(*l) < loadedMax && (len(*l) == 0 || !it.MayHaveGaps()) { // the collector counts gaps as memory in use
 		*l = append(*l, mvcc.Loaded{Ref: it.Ref, Mod: it.Mod, Value: value})
 	}
 }

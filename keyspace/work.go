@@ -4,41 +4,57 @@ package keyspace
 // that is not in the reply. The count depends on the data only, and not on where it is or what was read before. So it is the same on every
 // replica.
 const (
-	stepsOfWalk   = 10 // for each element or key that is passed
-	stepsOfLookup = 40 // for each look-up by name
+	stepsOfWalk   = 10  // for each element or key that is passed
+	stepsOfLookup = 40  // for each look-up by name
+	stepsOfSort   = 100 // for each member of a result that is sorted
 	stepsOfChange = 100
 	bytesOfStep   = 16
 )
 
-// Work is a number of steps. A nil pointer counts nothing.
+// bytesCopiedOfStep is for bytes that are copied to new memory. So the default budget ends at a quarter of a member's memory.
+const bytesCopiedOfStep = 2
+
+// Work is a number of steps.
 type Work int
 
-func (w *Work) walk(n int) {
-	if w != nil {
-		*w += Work(n * stepsOfWalk)
+// meter counts the steps of a Tx or View. Its methods may panic with ErrTooSlow.
+type meter struct {
+	steps  *Work   // for scripts; may be nil
+	budget *Budget // may be nil
+}
+
+func (m meter) count(steps int) {
+	if m.steps != nil {
+		*m.steps += Work(steps)
+	}
+	m.budget.spend(int64(steps))
+}
+
+func (m meter) walk(n int)     { m.count(n * stepsOfWalk) }
+func (m meter) lookUp(n int)   { m.count(n * stepsOfLookup) }
+func (m meter) read(bytes int) { m.count(bytes / bytesOfStep) }
+
+// more counts steps only for a request that has a budget. Writes have none before SemanticsOfWork, so older scripts end where they did.
+func (m meter) more(steps int) {
+	if m.budget != nil && steps > 0 {
+		m.count(steps)
 	}
 }
 
-func (w *Work) lookUp(n int) {
-	if w != nil {
-		*w += Work(n * stepsOfLookup)
-	}
-}
-
-func (w *Work) read(bytes int) {
-	if w != nil {
-		*w += Work(bytes / bytesOfStep)
-	}
-}
+// name counts the bytes of a name that is hashed or compared.
+func (m meter) name(b []byte) { m.more(len(b) / bytesOfStep) }
 
 // Work returns how many steps the request has taken so far. Changes that were undone do not count any more.
-func (tx *Tx) Work() Work { return tx.work + Work(len(tx.mv.Changes())*stepsOfChange) }
+func (tx *Tx) Work() Work { return tx.steps + Work(len(tx.mv.Changes())*stepsOfChange) }
 
 // CountWork makes the view add the steps of its reads to w. Nil stops counting. A view of a request begins with the request's counter.
-func (v *View) CountWork(w *Work) { v.work = w }
+func (v *View) CountWork(w *Work) { v.work.steps = w }
 
 // Walked counts n elements or keys that were passed.
 func (v *View) Walked(n int) { v.work.walk(n) }
 
 // Read counts the bytes of a string that were read.
 func (v *View) Read(bytes int) { v.work.read(bytes) }
+
+// Copies counts bytes that a command is about to copy, for its reply or its result.
+func (tx *Tx) Copies(bytes int) { tx.work.more(bytes / bytesCopiedOfStep) }

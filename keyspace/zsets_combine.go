@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -44,6 +45,7 @@ func (s *ZSource) each(fn func(*mvcc.Element) bool) {
 	if s.live {
 		s.c.Ascend(0, func(e *mvcc.Element) bool {
 			s.v.Walked(1)
+			s.v.work.name(e.Name)
 			return fn(e)
 		})
 	}
@@ -62,6 +64,7 @@ func (s *ZSource) find(e *mvcc.Element) (float64, bool) {
 		return 0, false
 	}
 	s.v.work.lookUp(1)
+	s.v.work.name(e.Name)
 	found, ok := s.c.Find(e.Major, e.Name)
 	if !ok {
 		return 0, false
@@ -108,6 +111,7 @@ func ZUnion(sources []ZSource, a Aggregate) (list []Scored) {
 	var runs [][]weighed
 	for _, s := range bySize(sources) {
 		s.v.allowance.Take(s.Len() * weighedBytes)
+		s.v.work.more(s.Len() * (stepsOfSort + stepsOfWalk*bits.Len(uint(len(sources)))))
 		run := make([]weighed, 0, s.Len())
 		s.each(func(e *mvcc.Element) bool {
 			run = append(run, weighed{e.Major, Scored{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
@@ -196,6 +200,7 @@ func ZInter(sources []ZSource, a Aggregate) []Scored {
 		list = append(list, m)
 		return true
 	})
+	sources[0].v.work.more(len(list) * stepsOfSort)
 	apart(sources, func() { slices.SortFunc(list, compareScored) })
 	return list
 }
@@ -230,15 +235,44 @@ func zInter(sources []ZSource, a Aggregate, fn func(Scored) bool) {
 // ZDiff returns the members that only the first source has, sorted by score. The names alias the source.
 func ZDiff(sources []ZSource) (list []Scored) {
 	first := &sources[0]
+	others, gone := subtracted(first, sources[1:])
 	first.each(func(e *mvcc.Element) bool {
-		for i := range sources[1:] {
-			if _, ok := sources[i+1].find(e); ok {
+		if gone[string(e.Name)] {
+			return true
+		}
+		for i := range others {
+			if _, ok := others[i].find(e); ok {
 				return true
 			}
 		}
 		list = append(list, Scored{e.Name, first.score(e)})
 		return true
 	})
+	sources[0].v.work.more(len(list) * stepsOfSort)
 	apart(sources, func() { slices.SortFunc(list, compareScored) })
 	return list
+}
+
+// subtracted returns the sources in which ZDiff has to look members up, and the members of first that the rest have: see diffLookups.
+func subtracted(first *ZSource, sources []ZSource) (others []ZSource, gone map[string]bool) {
+	if !first.v.Since(SemanticsOfWork) {
+		return sources, nil
+	}
+	met, gone := map[mvcc.Revision]bool{}, map[string]bool{}
+	for _, s := range sources {
+		switch {
+		case !s.live || met[s.c.ID]:
+		case len(others) < diffLookups || s.Len() >= first.Len():
+			others = append(others, s)
+		default:
+			s.each(func(e *mvcc.Element) bool {
+				if _, ok := first.find(e); ok {
+					gone[string(e.Name)] = true
+				}
+				return true
+			})
+		}
+		met[s.c.ID] = true
+	}
+	return others, gone
 }

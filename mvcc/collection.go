@@ -98,21 +98,6 @@ func (c *cell) collection() bool { return Type(c.typ).HasElements() && c.live() 
 // handle returns the handle of the cell's collection. The cell must have one.
 func (c *cell) handle() uint32 { return uint32(c.value) }
 
-// collectionHandle returns the handle of a cell's or a superseded version's collection, or 0 if it has none.
-func (c *cell) collectionHandle() uint32 {
-	if !c.collection() {
-		return 0
-	}
-	return c.handle()
-}
-
-func (p *past) collectionHandle() uint32 {
-	if p.flags&pastHolds == 0 {
-		return 0
-	}
-	return p.handle()
-}
-
 func (k *collection) id() Revision   { return Revision{k.idMain, k.idSub} }
 func (k *collection) mod() Revision  { return Revision{k.modMain, k.modSub} }
 func (k *collection) base() Revision { return Revision{k.baseMain, k.baseSub} }

@@ -2,8 +2,6 @@ package mvcc
 
 import (
 	"fmt"
-	"math"
-	"slices"
 
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
@@ -204,131 +202,10 @@ func (v View) ChangesBefore(it Item, rev Revision) uint64 {
 		_, n := s.changeAt(k, s.compacted)
 		return n
 	}
-	for ref := s.elementPastAt(k, rev.Main); ref != 0; {
-		p := s.elementPast(ref)
-		if (Revision{p.toMain, p.toSub}).Compare(rev) < 0 {
-			return p.seq
-		}
-		ref = k.older(p)
+	if _, p := s.changesAround(k, rev); p != nil {
+		return p.seq
 	}
 	return k.freed
-}
-
-// ChangedSince returns a main revision since which the key and its elements changed at least n times, up to the end of to. It returns 0 if
-// it finds none. It takes n steps and does not read the disk.
-func (v View) ChangedSince(ks Keyspace, key []byte, to uint64, n int) uint64 {
-	s := v.s
-	_, c := s.find(ks, key)
-	if c == nil || v.space(ks) == nil {
-		return 0
-	}
-	to = min(to, v.main, s.Revision())
-	var rows int
-	var row, since uint64 // main revision of the last version looked at, and that of the oldest version up to which all have the newest one's collection
-	var coll uint32
-	look := func(main uint64, handle uint32) bool {
-		if rows == 0 {
-			coll = handle
-		}
-		if rows == 0 || since == row && handle == coll {
-			since = main
-		}
-		row, rows = main, rows+1
-		return rows < n
-	}
-	if c.modMain > to || look(c.modMain, c.collectionHandle()) {
-		s.eachPast(c, 0, to, func(ref uint32) bool { return look(s.past(ref).fromMain, s.past(ref).collectionHandle()) })
-	}
-	if rows < n {
-		row = 0
-	}
-	if coll != 0 {
-		return max(row, s.elementsChangedSince(s.collection(coll), since, to, n))
-	}
-	return row
-}
-
-// elementsChangedSince returns the main revision of the n-th newest change of a collection's elements up to the end of to, or 0 if that is not
-// above since.
-func (s *Store) elementsChangedSince(k *collection, since, to uint64, n int) uint64 {
-	for ref := s.elementPastAt(k, to); ref != 0; n-- {
-		p := s.elementPast(ref)
-		if p.toMain <= max(since, s.compacted) {
-			return 0
-		}
-		if n == 1 {
-			return p.toMain
-		}
-		ref = k.older(p)
-	}
-	return 0
-}
-
-// ElementEvent is one change of a collection's elements.
-type ElementEvent struct {
-	Element        // the element that was put, or the place of one that was removed
-	Removed int    // how many elements were removed: 0 if one was put, more than 1 if a cut removed this one and all in front of it
-	Last    bool   // the cut removed this element and all behind it
-	Changes uint64 // number of the collection's changes so far, including this one
-}
-
-// ElementHistory calls fn with the changes of a collection's elements after the revision behind and up to the end of to, oldest first,
-// until fn returns false. It leaves out changes that only compacted views could see, changes above Revision or above the view, and those of
-// a stream's side. It reads the disk.
-func (v View) ElementHistory(it Item, behind Revision, to uint64, fn func(e *ElementEvent) bool) {
-	s, k := v.s, v.s.collection(it.coll)
-	to = min(to, v.main, s.Revision())
-	if behind.Main <= s.compacted {
-		behind = Revision{s.compacted, math.MaxUint32}
-	}
-	for high := uint64(0); high < to; behind = (Revision{high, math.MaxUint32}) {
-		var list []Revision
-		list, high = s.elementChanges(k, behind, to)
-		for _, c := range slices.Backward(list) {
-			r, err := s.readRecord(c)
-			if err != nil || !r.ofElement() {
-				panic(fmt.Sprintf("mvcc: record %v of an element of key %q: %v", c, it.Key, err))
-			}
-			if r.ofSide() {
-				continue
-			}
-			e := ElementEvent{r.element, r.removed, r.kind == kindCut && r.flags&flagLast != 0, r.changes}
-			if r.kind == kindNoElement {
-				e.Removed = 1
-			}
-			if !fn(&e) {
-				return
-			}
-		}
-	}
-}
-
-// elementChanges returns the revisions of changes after behind and up to high, newest first. Like oldestPasts, it chooses high so that
-// there are only a few.
-func (s *Store) elementChanges(k *collection, behind Revision, to uint64) (list []Revision, high uint64) {
-	low := behind.Main
-	if behind.Sub == math.MaxUint32 {
-		low++
-	}
-	for high = to; ; list = list[:0] {
-		half, whole := low+(high-min(low, high))/2, true
-		for ref := s.elementPastAt(k, high); ref != 0; {
-			p := s.elementPast(ref)
-			rev := Revision{p.toMain, p.toSub}
-			if rev.Compare(behind) <= 0 {
-				break
-			}
-			if whole = len(list) < windowMax || half >= high; !whole {
-				break
-			}
-			list = append(list, rev)
-			ref = k.older(p)
-		}
-		if whole {
-			return list, high
-		}
-		high = half
-	}
 }
 
 // elementPastAt returns the newest past that ended at or before the end of main, which must not be below the compacted revision.

@@ -63,6 +63,10 @@ func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 	if isFresh && s.patches(c) == 0 {
 		tx.keepRow(s.valueRow(c), whole)
 	}
+	var cold Item // the present version, if it is on disk only
+	if c.cold() {
+		s.fill(&cold, ref, c)
+	}
 	old := c.attr()
 	u := tx.note(undoVersion, ref)
 	u.old = *c
@@ -70,7 +74,11 @@ func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 	s.rise(tx.space(ks), c, rev, a)
 	if c.cold() || largePrefix+length > s.values.Room(slab.Ref(c.value)) {
 		u.freeOld, u.freeNew = true, true
-		s.lengthen(c, whole, length)
+		if slot := s.lengthen(c, len(whole), length); cold.MayHaveGaps() {
+			s.loadInto(slot, &cold)
+		} else {
+			copySparse(slot, whole)
+		}
 	} else {
 		tx.notePatch(ref, c, offset, min(len(part), max(0, len(whole)-offset)))
 	}
@@ -101,18 +109,36 @@ func (tx *Tx) keepRow(rev Revision, value []byte) {
 // filled a page.
 const growRoom = 8
 
-// lengthen gives the cell a slot for a value of that length, which begins with whole. The caller frees the old slot.
-func (h *heap) lengthen(c *cell, whole []byte, length int) {
+// lengthen gives the cell a slot for a value that grows to that length. The caller fills it, and frees the old slot.
+func (h *heap) lengthen(c *cell, had, length int) []byte {
 	row, room := h.valueRow(c), length
-	if length > len(whole) {
+	if length > had {
 		room += length / growRoom
 	}
 	slot := h.values.Alloc(largePrefix + room)
 	b := h.values.Bytes(slot, largePrefix+length)
 	putRevision(b, row)
-	copySparse(b[largePrefix:], whole)
 	c.value = uint64(slot)
 	c.flags &^= cellCold
+	return b[largePrefix:]
+}
+
+// gapsLeast is the length from which the gaps of a value matter.
+const gapsLeast = 16 << 20
+
+// MayHaveGaps reports whether the value is long, and may take far less memory than its length when it is loaded.
+func (it *Item) MayHaveGaps() bool { return it.patches != 0 && it.Len >= gapsLeast }
+
+// loadInto reads a value into a slot of zeros. That is quicker than to search a loaded value for the few pages that have ones.
+func (s *Store) loadInto(slot []byte, it *Item) {
+	row, err := readRow(s.db, 'v', it.row)
+	if err == nil {
+		copySparse(slot, row)
+		_, err = s.patch(slot[:it.Len], it)
+	}
+	if err != nil {
+		panic(fmt.Sprintf("mvcc: value of key %q, which was read a moment ago: %v", it.Key, err))
+	}
 }
 
 // copySparse copies a value into its slot. Pages of zeros are skipped where the slot has zeros already: memory takes no room until it is
@@ -200,7 +226,7 @@ func (s *Store) patch(value []byte, it *Item) (_ []byte, err error) {
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	if it.Len > len(value) {
-		longer := make([]byte, it.Len) // not by append, which would write the zeros
+		longer := slab.Zeros(it.Len)
 		copy(longer, value)
 		value = longer
 	}

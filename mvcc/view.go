@@ -318,91 +318,18 @@ func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 	return it, ok
 }
 
-// History calls fn with the versions of a key whose Mod.Main is from..to, tombstones included, until fn returns false. It leaves out versions
-// that only compacted views could see, and those above Revision or above the view.
-func (v View) History(ks Keyspace, key []byte, from, to uint64, newestFirst bool, fn func(Version) bool) {
-	sp := v.space(ks)
-	if sp == nil {
-		return
-	}
-	ref := sp.table.find(&v.s.heap, v.s.hash.name(key), key)
-	if ref == 0 {
-		return
-	}
-	c := v.s.cell(ref)
-	to = min(to, v.main, v.s.Revision())
-	now := c.modMain >= from && c.modMain <= to
-	if newestFirst {
-		if !now || fn(v.s.versionNow(ref, c)) {
-			v.s.eachPast(c, from, to, func(p uint32) bool { return fn(v.s.versionThen(c, v.s.past(p))) })
-		}
-		return
-	}
-	for list, high := v.s.oldestPasts(c, from, to); ; list, high = v.s.oldestPasts(c, from, to) {
-		for _, p := range slices.Backward(list) {
-			if !fn(v.s.versionThen(c, v.s.past(p))) {
-				return
-			}
-		}
-		if high >= to {
-			break
-		}
-		from = high + 1
-	}
-	if now {
-		fn(v.s.versionNow(ref, c))
-	}
-}
-
-// eachPast calls fn with the pasts that begin at from..to, newest first, until fn returns false.
-func (s *Store) eachPast(c *cell, from, to uint64, fn func(ref uint32) bool) {
-	for ref := s.pastOf(c, to); ref != 0; {
-		p := s.past(ref)
-		if p.fromMain < from || p.fromMain <= to && !fn(ref) || p.fromMain <= s.compacted {
-			return // pasts before the compacted revision may be gone
-		}
-		ref = p.next
-	}
-}
-
-// oldestPasts returns pasts that begin at from..high, newest first. The list can be read only from new to old, and a client that reads a
-// million versions in pages must not make it go through all of them for each page. So it chooses high, which is at most to, such that there
-// are only a few.
-func (s *Store) oldestPasts(c *cell, from, to uint64) (list []uint32, high uint64) {
-	for high = to; ; list = list[:0] {
-		half := max(from+(high-min(from, high))/2, min(s.compacted, to))
-		s.eachPast(c, from, high, func(ref uint32) bool {
-			list = append(list, ref)
-			return len(list) <= windowMax || half >= high
-		})
-		if len(list) <= windowMax || half >= high {
-			return list, high
-		}
-		high = half
-	}
-}
-
-// windowMax is how many versions are read at once. There may be more if they are all of one revision.
-const windowMax = 512
-
 // HadElements reports whether a version of a key, at or below the main revision from, is a collection. It looks at no more than max versions.
 // If it finds no collection among them, it returns the revision at which to continue, or 0 if no version is left.
 func (v View) HadElements(ks Keyspace, key []byte, from uint64, max int) (had bool, next uint64) {
-	sp := v.space(ks)
-	if sp == nil {
+	_, c := v.cellOf(ks, key)
+	if c == nil {
 		return false, 0
 	}
-	ref := sp.table.find(&v.s.heap, v.s.hash.name(key), key)
-	if ref == 0 {
-		return false, 0
-	}
-	c := v.s.cell(ref)
 	from = min(from, v.main)
 	if c.modMain <= from && c.collection() {
 		return true, 0
 	}
-	v.s.eachPast(c, 0, from, func(ref uint32) bool {
-		p := v.s.past(ref)
+	v.s.eachPast(c, EndOf(min(from, c.modMain)), func(p *past) bool {
 		had = p.flags&pastHolds != 0
 		max--
 		if max <= 0 && p.fromMain < from { // all versions of one revision are looked at together
@@ -411,14 +338,6 @@ func (v View) HadElements(ks Keyspace, key []byte, from uint64, max int) (had bo
 		return !had && next == 0
 	})
 	return had, next
-}
-
-// pastOf returns where to begin a search for versions of at most main: the newest past with from.Main <= main, or a newer one.
-func (s *Store) pastOf(c *cell, main uint64) uint32 {
-	if c.modMain <= main || main < s.compacted {
-		return c.past
-	}
-	return s.at(c, main)
 }
 
 func (s *Store) versionNow(ref uint32, c *cell) Version {

@@ -7,16 +7,16 @@ import (
 	"testing"
 )
 
-// TestLongHistory compares reads in windows with the list of all writes, for histories that are longer than a window, even within one
-// revision.
+// TestLongHistory compares ranges of long histories with the list of all writes. One revision has many changes.
 func TestLongHistory(t *testing.T) {
+	const many = 512
 	s := newStore(t)
 	var written, changed []Revision // of the string, and of elements of the hash
 	var ref Ref
-	for i := range 4 * windowMax {
+	for i := range 4 * many {
 		changes := 1 + i%3
-		if i == windowMax {
-			changes = 2 * windowMax
+		if i == many {
+			changes = 2 * many
 		}
 		apply(t, s, func(tx *Tx) {
 			if i == 0 {

@@ -163,12 +163,32 @@ func (x *execution) ride(op *LocalOp) resp.Value {
 }
 
 func (x *execution) runRead(spec *command.Spec) resp.Value {
+	if !x.queue {
+		x.read.Budget.Reset(x.space.RequestSteps())
+	}
+	x.view.Reuse(x.loaded)
+	v := x.m.runRead(&x.read, spec, x.replyRoom())
+	x.loaded = x.view.Loaded()
+	return v
+}
+
+// replyRoom returns how many bytes the reply to the present command may take; 0 is any number.
+func (x *execution) replyRoom() int64 {
 	most := x.m.replyMax()
 	if most > 0 && x.queue {
 		most = max(most-int64(x.replied), 1)
 	}
-	v := x.m.runRead(&x.read, spec, most)
-	x.loaded = append(x.loaded, x.view.Loaded()...)
+	return most
+}
+
+// shortReplyMax is the length up to which the reply to a write is always made.
+const shortReplyMax = 1 << 10
+
+// fitting returns the reply to a write, or an error if it is too long for this node. The write stays, as on the other members.
+func (x *execution) fitting(v resp.Value) resp.Value {
+	if most := x.replyRoom(); most > 0 && v.Longer(most) {
+		return replyTooLong()
+	}
 	return v
 }
 
@@ -293,6 +313,9 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		}
 		if op != nil && op.Cache != nil && (spec.RunsScript() && tx.Lookups() != before || spec.ReadsOnly(x.args)) {
 			x.m.o.Cached(op.Cache, spec, x.args)
+		}
+		if op != nil && v.Longer(shortReplyMax) {
+			v = x.fitting(v)
 		}
 		return v, nil
 	}

@@ -21,20 +21,29 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 	tx := c.Tx
 	var mark keyspace.Mark
 	tx.MarkIn(&mark)
-	tx.Bounded(spec.Flags&command.Internal == 0)
+	// Internal commands that can be undone run the scripts of clients.
+	bounded := spec.Flags&command.Internal == 0 || spec.Flags&command.Undoable != 0 && tx.Since(keyspace.SemanticsOfWork)
+	tx.Bounded(bounded)
 	defer func() {
 		reason := recover()
 		tx.Bounded(false)
 		switch {
+		case reason == nil:
+		case reason == error(keyspace.ErrTooSlow):
+			tx.Rollback(mark)
+			v, fault = command.ErrorReply(keyspace.ErrTooSlow), nil
 		case reason == error(mvcc.ErrAllowance):
 			tx.Rollback(mark)
 			v, fault = command.ErrorReply(keyspace.ErrTooMuch), nil
-		case reason != nil:
+		default:
 			m.survive(spec, reason)
 			tx.Rollback(mark)
 			v, fault = internalError(), nil
 		}
 	}()
+	if bounded && !m.x.follows { // the server that is followed has done the work already
+		tx.BeginCommand()
+	}
 	v, fault = spec.Write(c)
 	if fault != nil {
 		tx.Rollback(mark)
@@ -53,6 +62,7 @@ func blocks(fault error, again bool) bool {
 // RunRead runs a reading handler. If that returns an error or panics, or the disk cannot be read, the reply is an error. Any goroutine may call it that
 // holds the lock of the call's view.
 func (m *Machine) RunRead(c *command.ReadCall, spec *command.Spec) (v resp.Value) {
+	c.Budget.Reset(c.View.RequestSteps())
 	return m.runRead(c, spec, m.replyMax())
 }
 
@@ -72,9 +82,16 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 		return copyingNow
 	}
 	c.Within(most)
+	c.View.SpendFrom(&c.Budget)
 	defer func() {
+		c.View.SpendFrom(nil)
 		if reason := recover(); reason != nil {
+			if reason == error(keyspace.ErrTooSlow) {
+				v = command.ErrorReply(keyspace.ErrTooSlow)
+				return
+			}
 			if reason == error(mvcc.ErrAllowance) || reason == error(resp.ErrTooLong) {
+				c.Budget.Wasted(most)
 				v = replyTooLong()
 				return
 			}
@@ -87,6 +104,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 		}
 	}()
 	c.Scripting = m.scripting
+	c.Budget.BeginCommand()
 	v, err := spec.Read(c)
 	m.looked(c.View)
 	if err != nil {

@@ -145,7 +145,7 @@ func New(o Options) *Machine {
 	m.x.m = m
 	m.scripting = command.NewScripting(o.Table)
 	m.scripting.Log = o.ScriptLog
-	m.x.write.Scripting = m.scripting
+	m.x.write.Scripting, m.x.write.Reads = m.scripting, &m.x.read.Budget
 	return m
 }
 

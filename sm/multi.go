@@ -35,6 +35,7 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 	}
 	slot := 0
 	x.wrote = false
+	x.read.Budget.Reset(x.space.RequestSteps())
 	for range ops {
 		kind := x.d.byte()
 		switch {

@@ -1,0 +1,138 @@
+package keyspace
+
+import (
+	"errors"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// A short request may take hours and write nothing: a MULTI block that searches one long list 100,000 times, or SORT with as many GETs. So a
+// request has a budget of steps. A fixed number would also refuse one plain command on a very large key. Therefore each collection that the
+// request uses adds enough steps to sort it, but only once, however often it is named:
+//
+//	SINTERSTORE d a b                  passes, whatever the sizes of a and b
+//	MULTI, LREM l 0 x 100,000 times    is refused from the command on that exceeds the budget
+const (
+	stepsOfElement = 500 // added for each element of a collection
+	stepsOfKey     = 200 // added for each key of a database that is searched
+
+	// By default a request has one step for memoryOfStep bytes of the member that has the least memory. That is enough to combine strings that
+	// fill its memory.
+	memoryOfStep      = 8
+	requestStepsLeast = 100_000_000
+	requestStepsMost  = 2_000_000_000
+
+	grantLeast = 16 // smaller collections add nothing
+	grantsMax  = 64 // that wait to be added
+)
+
+// ErrTooSlow means that the request takes more steps than its budget has. A Tx or View panics with it, between two changes.
+var ErrTooSlow = errors.New("keyspace: request takes more steps than it may")
+
+// Budget bounds the steps of one request. The budget of its writes is the same on every member. Its reads run on one member only, so they
+// have a budget of their own. A nil Budget has no bound.
+type Budget struct {
+	spent, limit int64
+	before       int64 // steps that were spent before the present call of a script, which has its own limit for the sum
+
+	waiting []grant                // few requests come near their limit, so grants are added only then
+	granted map[mvcc.Revision]bool // sources that are part of limit
+}
+
+// grant is what a collection or a keyspace adds to a budget.
+type grant struct {
+	source mvcc.Revision // the id of a collection; for a keyspace its number as Sub
+	steps  int64
+}
+
+// Reset begins a request with that many steps.
+func (b *Budget) Reset(steps int64) {
+	b.spent, b.limit, b.before, b.waiting = 0, steps, 0, b.waiting[:0]
+	if b.granted != nil {
+		b.granted = nil
+	}
+}
+
+// BeginCommand panics with ErrTooSlow if the commands before have exceeded the budget.
+func (b *Budget) BeginCommand() {
+	if b.before = 0; b.spent > b.limit {
+		b.judge()
+	}
+}
+
+// BeginCall gives the whole budget to the next command that a script calls.
+func (b *Budget) BeginCall() {
+	if b != nil {
+		b.before = b.spent
+	}
+}
+
+// Wasted counts a reply of that many bytes that was made and dropped. Only later commands are refused for it.
+func (b *Budget) Wasted(bytes int64) { b.spent += bytes / bytesCopiedOfStep }
+
+// spendMax keeps sums from overflowing. A client may ask for 2^63 random members.
+const spendMax = 1 << 40
+
+func (b *Budget) spend(steps int64) {
+	if b == nil || steps <= 0 {
+		return
+	}
+	if b.spent += min(steps, spendMax); b.spent-b.before > b.limit {
+		b.judge()
+	}
+}
+
+func (b *Budget) judge() {
+	if b.addGrants(); b.spent-b.before > b.limit {
+		panic(ErrTooSlow)
+	}
+}
+
+// use adds the steps for a collection.
+func (b *Budget) use(c *mvcc.Collection) {
+	if b != nil {
+		b.grant(c.ID, c.Len(), stepsOfElement)
+	}
+}
+
+func (b *Budget) grant(source mvcc.Revision, n int, each int64) {
+	if b == nil || n < grantLeast {
+		return
+	}
+	if b.waiting = append(b.waiting, grant{source, int64(n) * each}); len(b.waiting) == grantsMax {
+		b.addGrants()
+	}
+}
+
+func (b *Budget) addGrants() {
+	if b.granted == nil {
+		b.granted = map[mvcc.Revision]bool{}
+	}
+	for _, g := range b.waiting {
+		if !b.granted[g.source] {
+			b.granted[g.source] = true
+			b.limit = max(b.limit, b.limit+g.steps) // the sum may overflow
+		}
+	}
+	b.waiting = b.waiting[:0]
+}
+
+// Budget returns the budget of the present command, or nil.
+func (tx *Tx) Budget() *Budget { return tx.work.budget }
+
+// Budget returns the budget of the view's reads, or nil.
+func (v *View) Budget() *Budget { return v.work.budget }
+
+// SpendFrom makes the view's reads count for b.
+func (v *View) SpendFrom(b *Budget) { v.work.budget = b }
+
+// RequestSteps returns the steps with which the budget of a request begins.
+func (s *Space) RequestSteps() int64 { return s.bounds.requestSteps }
+
+// RequestSteps is Space.RequestSteps.
+func (v *View) RequestSteps() int64 { return v.space.bounds.requestSteps }
+
+// searchKeys adds the steps for a walk over the keys of the database.
+func (v *View) searchKeys() {
+	v.work.budget.grant(mvcc.Revision{Sub: uint32(v.ks)}, v.space.Store.View().Len(v.ks), stepsOfKey)
+}

@@ -1,0 +1,162 @@
+package sm
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+const tooSlow = "-ERR the request takes more steps than request-steps-max allows: raise it, or do the work in parts|"
+
+// numbered returns n words: the pattern for 0, 1 and so on.
+func numbered(n int, pattern string) string {
+	var b strings.Builder
+	for i := range n {
+		fmt.Fprintf(&b, " "+pattern, i)
+	}
+	return b.String()
+}
+
+// newWorkRig has keys of 500 elements, and a budget that is smaller than one walk over them.
+func newWorkRig(t *testing.T, version uint64) *rig {
+	r := newTypedRig(t, version)
+	r.do("SADD s" + numbered(500, "m%d"))
+	r.do("RPUSH l" + numbered(500, "%d"))
+	r.do("HSET h f " + strings.Repeat("x", 1000))
+	r.do("SETRANGE long 9999 x")
+	for i := range 100 {
+		r.do(fmt.Sprint("SADD s", i, " m", i))
+	}
+	r.expect(r.do(" CONFIG request-steps-max 4000"), "+OK|")
+	return r
+}
+
+// TestLinearWorkPasses: work that follows the sizes of the keys is never refused, however often they are named.
+func TestLinearWorkPasses(t *testing.T) {
+	r := newWorkRig(t, NewestSemantics)
+	again := strings.Repeat(" s", 1000)
+	for _, c := range [][2]string{
+		{"SINTERSTORE d" + again, ":500|"},
+		{"SUNIONSTORE d" + again, ":500|"},
+		{"SINTERCARD 1000" + again, ":500|"},
+		{"SDIFFSTORE d s" + numbered(100, "s%d"), ":400|"},
+		{"ZDIFFSTORE d 101 s" + numbered(100, "s%d"), ":400|"},
+		{"ZUNIONSTORE d 2 s s1", ":500|"},
+		{"SORT l BY w* GET v* GET # STORE d", ":1000|"},
+		{"LREM l 0 none", ":0|"},
+		{"KEYS *none", "*0|"},
+	} {
+		if got := r.do(c[0]); got != c[1] {
+			t.Errorf("%.40s = %.200s, want %s", c[0], got, c[1])
+		}
+	}
+}
+
+// TestRepeatedWorkIsRefused: from its semantics version on, and without a trace.
+func TestRepeatedWorkIsRefused(t *testing.T) {
+	r, old := newWorkRig(t, NewestSemantics), newWorkRig(t, uint64(keyspace.SemanticsOfWork-1))
+	before := r.revision()
+	for _, line := range []string{
+		"ZINTERSTORE d 100" + strings.Repeat(" s", 100),
+		"BITOP OR d" + strings.Repeat(" long", 100),
+		"PFMERGE p" + strings.Repeat(" none", 100),
+		"HGETEX h EX 100 FIELDS 100" + strings.Repeat(" f", 100),
+		"SORT l BY " + strings.Repeat("x", 10_000) + "* STORE d",
+		"GETDEL long",
+	} {
+		if got := r.do(line); got != tooSlow {
+			t.Errorf("%.40s = %.200s, want %s", line, got, tooSlow)
+		}
+		if got := old.do(line); got[0] == '-' {
+			t.Errorf("at the version before, %.40s = %s", line, got)
+		}
+	}
+	if r.revision() != before {
+		t.Error("refused commands have changed something")
+	}
+}
+
+// TestWorkOfTransactions: the writes of a block share a budget. Its reads run on one member only, so they must not use that one up.
+func TestWorkOfTransactions(t *testing.T) {
+	r := newWorkRig(t, NewestSemantics)
+	block := func(line string) string { return r.multi(nil, append(slices.Repeat([]string{line}, 60), "SET k v")...) }
+	r.expect(block("LREM l 0 none"), "*61|"+strings.Repeat(":0|", 50)+strings.Repeat(tooSlow, 11))
+	r.expect(block("LPOS l none"), "*61|"+strings.Repeat("$-1|", 50)+strings.Repeat(tooSlow, 10)+"+OK|")
+	r.expect(r.do("LREM l 0 none"), ":0|")
+}
+
+func TestStepsAtTheLimit(t *testing.T) {
+	r := newWorkRig(t, NewestSemantics)
+	for steps, refused := range map[int]bool{4999: true, 5000: false, 5001: false} {
+		r.do(fmt.Sprint(" CONFIG request-steps-max ", steps))
+		if got := r.do("GETEX long PERSIST"); (got == tooSlow) != refused {
+			t.Errorf("with %d steps, a copy of 10,000 bytes = %.40q", steps, got)
+		}
+	}
+}
+
+// TestScriptsUnderInternalNames: max-result-size holds for a script that a node proposes under another name.
+func TestScriptsUnderInternalNames(t *testing.T) {
+	r := newWorkRig(t, NewestSemantics)
+	r.do(" CONFIG max-result-size 100000")
+	r.expect(r.do(" EVAL redis.call('del','h');redis.call('copy','s','d') 0"), tooMuch)
+}
+
+// TestCombinationsStay compares combinations of many random sets with those of the version before.
+func TestCombinationsStay(t *testing.T) {
+	r, old := newTypedRig(t, NewestSemantics), newTypedRig(t, uint64(keyspace.SemanticsOfWork-1))
+	chance := rand.New(rand.NewPCG(1, 2))
+	for range 60 {
+		n, keys := 1+chance.IntN(12), ""
+		for range n {
+			keys += fmt.Sprint(" s", chance.IntN(12))
+		}
+		add := fmt.Sprint("SADD s", chance.IntN(10), " m", chance.IntN(40), " m", chance.IntN(40))
+		for _, line := range []string{add, "SDIFF" + keys, "SINTER" + keys, "SUNION" + keys, fmt.Sprint("ZDIFF ", n, keys)} {
+			if got, want := r.do(line), old.do(line); got != want {
+				t.Fatalf("%s = %s, want %s", line, got, want)
+			}
+		}
+	}
+}
+
+// TestHistoryWithinOneRevision: a few changes of a key cost a few steps, even if one request has made all of its changes.
+func TestHistoryWithinOneRevision(t *testing.T) {
+	r := newTypedRig(t, NewestSemantics)
+	r.o.ReplyMax = func() int64 { return 1 << 30 }
+	r.reopen()
+	r.do("RPUSH l" + numbered(2000, "i%d"))
+	r.multi(nil, slices.Repeat([]string{"LPOP again", "RPUSH again i1999"}, 500)...)
+	r.do(" CONFIG request-steps-max 30000") // 150 changes
+	for _, key := range []string{"l", "again"} {
+		if got := r.do("HISTORY " + key + " REV COUNT 1"); !strings.HasPrefix(got, "*1|") || !strings.Contains(got, "i1999") {
+			t.Errorf("HISTORY %s REV COUNT 1 = %s", key, got)
+		}
+	}
+	r.expect(r.do("HISTORY l"), tooSlow)
+}
+
+// TestGapsAreZeros: a write behind the end of a string shows nothing of what its memory held before.
+func TestGapsAreZeros(t *testing.T) {
+	for _, n := range []int{100, 5000, 20_000, 100_000} {
+		r := newTypedRig(t, NewestSemantics)
+		for size := n; size < 2*n; size += n / 16 { // leaves ones in the scratch buffer, and in a free slot of each size
+			r.do(fmt.Sprint("SET stays", size, " ", strings.Repeat("x", size)))
+			r.do("SETRANGE old 0 " + strings.Repeat("x", size))
+			r.do("DEL old")
+		}
+		r.do("SET k " + strings.Repeat("y", n))
+		end := n
+		for _, gap := range []int{10, n / 4, 10} { // within the slot, in a new one, and within that
+			r.do(fmt.Sprint("SETRANGE k ", end+gap, " y"))
+			if got := r.do(fmt.Sprint("BITCOUNT k ", end, " ", end+gap-1)); got != ":0|" {
+				t.Errorf("the gap of %d bytes behind %d has %s ones", gap, end, got)
+			}
+			end += gap + 1
+		}
+	}
+}
