@@ -90,6 +90,11 @@ docs:
 	go test ./conf -run TestDocumentation -args -rewrite
 	go test ./server -run TestCommandsPage -args -rewrite
 
-# What is done to keys of many elements, beside a neighbour's SETs. ARGS="-elements 1000000"
+# Large commands beside a neighbour, and beside redis-server. ARGS="-commands @tour -nodes 3"
 bigkeys:
-	go test -count=1 -timeout 1h -v ./test/bigkeys -args -measure $(ARGS)
+	go test -count=1 -timeout 2h -v ./test/bigkeys -run Commands -args -measure -elements 1000000 $(ARGS)
+
+# The freeing of large keys, beside a neighbour. ARGS="-elements 1000000"
+.PHONY: bigkeys-upkeep
+bigkeys-upkeep:
+	go test -count=1 -timeout 1h -v ./test/bigkeys -skip Commands -args -measure $(ARGS)

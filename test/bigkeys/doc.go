@@ -1,5 +1,8 @@
-// Package bigkeys checks with a real server that commands on one key never delay clients of other keys, however many elements the key has.
+// Package bigkeys measures with real servers how long a large command makes other clients wait, how long it takes beside redis-server, and
+// how much memory it needs. commands.txt lists the commands.
 //
-//	go test ./test/bigkeys -v                                    thirty thousand elements in each key
-//	go test ./test/bigkeys -v -timeout 1h -args -elements 1000000
+//	make bigkeys                                         all of them, with a million elements
+//	make bigkeys ARGS="-commands 'COPY|^ZUNION'"         those that match
+//	make bigkeys ARGS="-commands @tour -nodes 3"         one of each kind, with a second neighbour on a follower
+//	make bigkeys-upkeep                                  the freeing of memory behind DEL, expiry and trims
 package bigkeys
