@@ -2,10 +2,7 @@ package command
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/internal/glob"
@@ -23,6 +20,7 @@ const (
 	errRestoreWay     Error = "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
 	errLibraryThere   Error = "ERR Library already exists"
 	errLibraryUnnamed Error = "ERR library name argument was not given"
+	errLibrariesLarge Error = "ERR the libraries together are too large or too slow to load; script-memory-max and script-steps-max set the limits"
 	errScriptsFull    Error = "ERR scripts and functions take 64 MB together, and there is no room for more"
 )
 
@@ -63,103 +61,6 @@ func Functions() []Spec {
 			sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Complexity: "O(1)", Arity: Exactly(2), Flags: Loading | Stale, Read: functionHelp}),
 		}},
 	}
-}
-
-// library is a compiled library with the functions that it registered when it ran.
-type library struct {
-	*script.Library
-	functions []script.Function
-}
-
-// library returns the library with that code. It runs the code to see which functions it registers, unless it has done so before.
-func (s *Scripting) library(code string, limits keyspace.ScriptLimits) (*library, error) {
-	s.mu.Lock()
-	l := s.libraries[code]
-	s.mu.Unlock()
-	if l != nil {
-		return l, nil
-	}
-	compiled, err := script.CompileLibrary(code)
-	if err != nil {
-		return nil, scriptFault(err)
-	}
-	e := s.take(ofFunctions)
-	list, err := e.engine.Functions(compiled, script.Limits{Steps: limits.Steps, Bytes: limits.Bytes})
-	s.give(e)
-	var limit *script.LimitError
-	switch {
-	case errors.As(err, &limit) && limit.Resource == script.Steps:
-		return nil, Error(fmt.Sprintf("ERR Error registering functions: ERR FUNCTION LOAD timeout: it took more than %d steps; script-steps-max sets the limit", limit.Limit))
-	case limit != nil:
-		return nil, endedScript(err)
-	}
-	if err != nil {
-		return nil, scriptFault(err)
-	}
-	l = &library{compiled, list}
-	if slices.ContainsFunc(list, func(f script.Function) bool { return f.Flags&script.NoWrites != 0 }) {
-		s.anyQuiet.Store(true)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.libraries) > librariesKeptMax {
-		clear(s.libraries)
-	}
-	s.libraries[code] = l
-	return l, nil
-}
-
-// librariesKeptMax is how many compiled libraries a node keeps.
-const librariesKeptMax = 1000
-
-// functionsByName has the functions of a list of libraries.
-type functionsByName struct {
-	libraries []keyspace.Library
-	found     map[string]foundFunction // by the name in lower case
-}
-
-type foundFunction struct {
-	*library
-	*script.Function
-}
-
-// of reports whether f was made from this list. The state never changes a list in place, so comparing addresses suffices.
-func (f *functionsByName) of(libraries []keyspace.Library) bool {
-	return f.found != nil && len(libraries) == len(f.libraries) && (len(libraries) == 0 || &libraries[0] == &f.libraries[0])
-}
-
-// function finds a function by name, in any case.
-func (s *Scripting) function(name string, libraries []keyspace.Library, limits keyspace.ScriptLimits) (*library, *script.Function, error) {
-	s.mu.Lock()
-	all := s.functions
-	s.mu.Unlock()
-	var fault error // of a library that no longer loads, as the limits were lowered
-	if !all.of(libraries) {
-		all = functionsByName{libraries, map[string]foundFunction{}}
-		for _, stored := range libraries {
-			l, err := s.library(stored.Code, limits)
-			if err != nil {
-				fault = err
-				continue
-			}
-			for i := range l.functions {
-				all.found[strings.ToLower(l.functions[i].Name)] = foundFunction{l, &l.functions[i]}
-			}
-		}
-		if fault == nil {
-			s.mu.Lock()
-			s.functions = all
-			s.mu.Unlock()
-		}
-	}
-	f, ok := all.found[strings.ToLower(name)]
-	switch {
-	case ok:
-		return f.library, f.Function, nil
-	case fault != nil:
-		return nil, nil, fault
-	}
-	return nil, nil, errNoFunction
 }
 
 func fcall(c *WriteCall) (resp.Value, error) {
@@ -204,7 +105,7 @@ func functionLoad(c *WriteCall) (resp.Value, error) {
 		}
 		replace = true
 	}
-	name, err := c.addLibrary(string(c.At(c.Len()-1)), replace)
+	name, err := c.addLibraries([]string{string(c.At(c.Len() - 1))}, replace)
 	if err == errLibraryThere {
 		return resp.None, Error("ERR Library '" + name + "' already exists")
 	}
@@ -212,39 +113,6 @@ func functionLoad(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	return resp.BulkString(name), nil
-}
-
-// addLibrary refuses a library that exists, unless it may replace it, and a library with a function that another one has.
-func (c *WriteCall) addLibrary(code string, replace bool) (name string, err error) {
-	l, err := c.Scripting.library(code, c.Tx.ScriptLimits())
-	if err != nil {
-		return "", err
-	}
-	taken := map[string]bool{}
-	for _, stored := range c.Tx.Libraries() {
-		if stored.Name == l.Name {
-			if !replace {
-				return l.Name, errLibraryThere
-			}
-			continue
-		}
-		other, err := c.Scripting.library(stored.Code, c.Tx.ScriptLimits())
-		if err != nil {
-			return "", err
-		}
-		for _, f := range other.functions {
-			taken[strings.ToLower(f.Name)] = true
-		}
-	}
-	for _, f := range l.functions {
-		if taken[strings.ToLower(f.Name)] {
-			return "", Error("ERR Function " + f.Name + " already exists")
-		}
-	}
-	if err = c.Tx.PutLibrary(keyspace.Library{Name: l.Name, Code: code}); errors.Is(err, keyspace.ErrScriptsFull) {
-		err = errScriptsFull
-	}
-	return l.Name, err
 }
 
 func functionDelete(c *WriteCall) (resp.Value, error) {
@@ -286,13 +154,14 @@ func functionList(c *ReadCall) (resp.Value, error) {
 		}
 	}
 	var list []resp.Value
+	all := c.Scripting.shelfOf(c.View.Libraries(), c.View.ScriptLimits())
 	for _, stored := range c.View.Libraries() {
 		if pattern != nil && !glob.Match(pattern, []byte(stored.Name)) {
 			continue
 		}
-		l, err := c.Scripting.library(stored.Code, c.View.ScriptLimits())
-		if err != nil {
-			return resp.None, err
+		l := all.libraries[stored.Name]
+		if l.fault != nil {
+			return resp.None, l.fault
 		}
 		var functions []resp.Value
 		for _, f := range l.functions {
@@ -317,14 +186,11 @@ func functionKill(c *ReadCall) (resp.Value, error) { return c.kill(ofFunctions, 
 
 // CountFunctions is how many functions the libraries of a view have.
 func (s *Scripting) CountFunctions(view *keyspace.View) (n int, err error) {
-	for _, stored := range view.Libraries() {
-		l, err := s.library(stored.Code, view.ScriptLimits())
-		if err != nil {
-			return 0, err
-		}
+	all := s.shelfOf(view.Libraries(), view.ScriptLimits())
+	for _, l := range all.libraries { // the sum needs no order
 		n += len(l.functions)
 	}
-	return n, nil
+	return n, all.fault()
 }
 
 func functionStats(c *ReadCall) (resp.Value, error) {
@@ -359,13 +225,11 @@ func functionRestore(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	for _, code := range codes {
-		switch name, err := c.addLibrary(code, c.Is(3, "REPLACE")); {
-		case err == errLibraryThere:
-			return resp.None, Error("ERR Library " + name + " already exists")
-		case err != nil:
-			return resp.None, err
-		}
+	switch name, err := c.addLibraries(codes, c.Is(3, "REPLACE")); {
+	case err == errLibraryThere:
+		return resp.None, Error("ERR Library " + name + " already exists")
+	case err != nil:
+		return resp.None, err
 	}
 	return resp.OK(), nil
 }

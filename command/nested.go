@@ -123,11 +123,14 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 }
 
 func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
-	mark, before := n.Tx.Mark(), n.Tx.Work()
 	n.Tx.Budget().BeginCall()
+	mark, before, room := n.Tx.Mark(), n.Tx.Work(), n.Tx.Room()
+	if spec.Flags&PubSub != 0 {
+		n.Tx.HoldMessage(argv[1], argv[2])
+	}
 	n.write.Reset(argv, n.Tx, p)
 	v, err := spec.Write(&n.write)
-	n.work += n.Tx.Work() - before
+	n.work += n.Tx.Work() - before + n.Tx.Written(&mark, room)
 	if err != nil {
 		n.Tx.Rollback(mark)
 	}

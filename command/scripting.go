@@ -14,8 +14,7 @@ import (
 
 // Limits of what a node keeps in memory for scripts, in addition to the state.
 const (
-	compiledBytesMax = 32 << 20 // bytes of source of the compiled scripts
-	compiledOverhead = 2 << 10  // bytes that each script counts for in addition to its source
+	compiledBytesMax = 128 << 20 // of the compiled scripts, as script.Cost counts
 	enginesIdleMax   = 4
 )
 
@@ -26,15 +25,14 @@ type Scripting struct {
 	Log   func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
 	Seen  Witness                      // is told what scripts call; may be nil
 
-	mu        sync.Mutex
-	compiled  map[string]*script.Script // by hash
-	bytes     int
-	idle      [2][]*nested        // by engineKind
-	libraries map[string]*library // by code
-	functions functionsByName
-	anyQuiet  atomic.Bool      // a compiled script or function has declared that it writes nothing
-	readers   map[*nested]bool // running scripts that only read
-	judges    judges
+	mu       sync.Mutex
+	compiled map[string]*script.Script // by hash
+	bytes    int64
+	idle     [2][]*nested          // by engineKind
+	shelf    atomic.Pointer[shelf] // the libraries that were asked for last
+	anyQuiet atomic.Bool           // a compiled script or function has declared that it writes nothing
+	readers  map[*nested]bool      // running scripts that only read
+	judges   judges
 }
 
 // nested is an engine with the commands that its script calls.
@@ -74,18 +72,21 @@ func (e *nested) pause() bool {
 
 // NewScripting returns a Scripting for the commands of a table.
 func NewScripting(t *Table) *Scripting {
-	return &Scripting{Table: t, compiled: map[string]*script.Script{}, readers: map[*nested]bool{}, libraries: map[string]*library{}}
+	return &Scripting{Table: t, compiled: map[string]*script.Script{}, readers: map[*nested]bool{}}
 }
 
-// script returns the compiled script of a text.
-func (s *Scripting) script(hash []byte, text string) (*script.Script, error) {
+// script returns the compiled script of a text. The limits refuse the same texts whether this node has compiled them before or not.
+func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimits) (*script.Script, error) {
 	s.mu.Lock()
 	c := s.compiled[string(hash)]
 	s.mu.Unlock()
 	if c != nil {
+		if !c.Cost.Within(script.Limits(limits)) {
+			return nil, script.ErrTooLarge
+		}
 		return c, nil
 	}
-	c, err := script.Compile(string(hash), text)
+	c, err := script.Compile(string(hash), text, script.Limits(limits))
 	if err != nil {
 		return nil, err
 	}
@@ -94,9 +95,9 @@ func (s *Scripting) script(hash []byte, text string) (*script.Script, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.bytes += len(text) + compiledOverhead; s.bytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
+	if s.bytes += c.Cost.Bytes; s.bytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
 		clear(s.compiled)
-		s.bytes = len(text) + compiledOverhead
+		s.bytes = c.Cost.Bytes
 	}
 	s.compiled[string(hash)] = c
 	return c, nil
@@ -139,7 +140,10 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 	e := s.take(kind)
 	prepare(e)
 	e.function = r.Function
-	r.Commands, r.Limits = by.commands(&e.Nested), script.Limits{Steps: limits.Steps, Bytes: limits.Bytes}
+	r.Commands, r.Limits = by.commands(&e.Nested), script.Limits(limits)
+	if limits.Strict {
+		e.read.reply.Most = limits.Bytes
+	}
 	if heard {
 		e.witness = s.Seen
 		if s.Log != nil {
@@ -221,5 +225,10 @@ func endedScript(err error) error {
 	case limit.Resource == script.Steps:
 		return Error(fmt.Sprintf("ERR the script took more than %d steps and was taken back; script-steps-max sets the limit", limit.Limit))
 	}
-	return Error(fmt.Sprintf("ERR the script held more than %d bytes and was taken back; script-memory-max sets the limit", limit.Limit))
+	return ScriptTooMuch(limit.Limit)
+}
+
+// ScriptTooMuch returns the reply for a script that needed more memory than its limit.
+func ScriptTooMuch(limit int64) error {
+	return Error(fmt.Sprintf("ERR the script held more than %d bytes and was taken back; script-memory-max sets the limit", limit))
 }

@@ -107,7 +107,7 @@ func eval(c *WriteCall) (resp.Value, error) {
 	if !kept {
 		text = string(c.At(1))
 	}
-	s, err := c.Scripting.script(hash, text)
+	s, err := c.Scripting.script(hash, text, c.Tx.ScriptLimits())
 	if err != nil {
 		return resp.None, scriptFault(err)
 	}
@@ -130,7 +130,7 @@ func evalSHA(c *WriteCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, errNoScript
 	}
-	s, err := c.Scripting.script(hash, text)
+	s, err := c.Scripting.script(hash, text, c.Tx.ScriptLimits())
 	if err != nil {
 		return resp.None, scriptFault(err)
 	}
@@ -172,7 +172,7 @@ func (c *ReadCall) readScript(hash []byte, text string) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	s, err := c.Scripting.script(hash, text)
+	s, err := c.Scripting.script(hash, text, c.View.ScriptLimits())
 	switch {
 	case err != nil:
 		return resp.None, scriptFault(err)
@@ -224,7 +224,7 @@ func scriptFault(err error) error {
 
 func scriptLoad(c *WriteCall) (resp.Value, error) {
 	hash, text := script.Hash(c.At(2)), string(c.At(2))
-	if _, err := c.Scripting.script([]byte(hash), text); err != nil {
+	if _, err := c.Scripting.script([]byte(hash), text, c.Tx.ScriptLimits()); err != nil {
 		return resp.None, scriptFault(err)
 	}
 	if err := c.Tx.KeepScript(hash, text, true); err != nil {

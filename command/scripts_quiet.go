@@ -29,14 +29,14 @@ func (s *Scripting) Quiet(spec *Spec, argv [][]byte, view *keyspace.View) (quiet
 	case "EVAL":
 		hash := h.of(argv[1])
 		_, stored = view.Script(hash)
-		return s.says(hash, string(argv[1]), script.NoWrites), stored
+		return s.writesNothing(hash, string(argv[1]), view), stored
 	}
 	hash := h.named(argv[1])
 	text, stored := view.Script(hash)
-	return stored && s.says(hash, text, script.NoWrites), stored
+	return stored && s.writesNothing(hash, text, view), stored
 }
 
-func (s *Scripting) says(hash []byte, text string, flag script.Flags) bool {
-	c, err := s.script(hash, text)
-	return err == nil && c.Flags&flag != 0
+func (s *Scripting) writesNothing(hash []byte, text string, view *keyspace.View) bool {
+	c, err := s.script(hash, text, view.ScriptLimits())
+	return err == nil && c.Flags&script.NoWrites != 0
 }

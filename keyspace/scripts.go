@@ -272,7 +272,10 @@ func decodeText(row []byte) (n savedText, err error) {
 }
 
 // ScriptLimits limit one run of a script, and are the same on all nodes: script-steps-max and script-memory-max.
-type ScriptLimits struct{ Steps, Bytes int64 }
+type ScriptLimits struct {
+	Steps, Bytes int64
+	Strict       bool // all work and memory count: SemanticsOfScriptCosts is in force
+}
 
 func defaultScriptLimits() ScriptLimits { return ScriptLimits{Steps: 200_000_000, Bytes: 128 << 20} }
 
@@ -288,10 +291,18 @@ func (l *ScriptLimits) use(name, value string) {
 }
 
 // ScriptLimits returns the present limits.
-func (tx *Tx) ScriptLimits() ScriptLimits { return tx.space.scriptLimits }
+func (tx *Tx) ScriptLimits() ScriptLimits {
+	l := tx.space.scriptLimits
+	l.Strict = tx.Since(SemanticsOfScriptCosts)
+	return l
+}
 
 // ScriptLimits returns the present limits.
-func (v *View) ScriptLimits() ScriptLimits { return v.space.scriptLimits }
+func (v *View) ScriptLimits() ScriptLimits {
+	l := v.space.scriptLimits
+	l.Strict = v.Since(SemanticsOfScriptCosts)
+	return l
+}
 
 // ScriptsInUse returns how many scripts and libraries there are, and the size of their texts in bytes.
 func (s *Space) ScriptsInUse() (scripts, libraries, bytes int) {

@@ -37,6 +37,9 @@ const (
 
 	// SemanticsOfWork bounds the steps of a request: see Budget. What a script writes is bounded whoever runs it.
 	SemanticsOfWork
+
+	// SemanticsOfScriptCosts counts all work and memory of scripts, limits what they cost to compile, and gives them the table server.
+	SemanticsOfScriptCosts
 	semanticsEnd
 )
 

@@ -17,6 +17,7 @@ func (s *jsonSettings) decode(c *lua.Call) {
 		c.Errorf("JSON parser does not support UTF-16 or UTF-32")
 	}
 	c.Charge(len(text) / bytesPerStep)
+	c.Work(len(text) / 2)
 	c.HoldAll()
 	r := jsonReader{Call: c, text: text, settings: s, onStack: 1}
 	r.next()
@@ -116,6 +117,7 @@ func (r *jsonReader) number() {
 		return
 	}
 	r.Charge(n / 2)
+	r.Work(lua.ScanSteps(r.text[r.at:r.at+n], f))
 	r.at += n
 	r.kind, r.v = tokenNumber, lua.Number(f)
 }

@@ -78,6 +78,7 @@ func (w *jsonWriter) number(f float64) {
 	if f != math.Trunc(f) {
 		w.Charge(stepsPerNumber)
 	}
+	w.Work(lua.FormatSteps(f))
 	w.Room(numberLenMax)
 	w.Bytes = lua.FormatFloat(w.Bytes, f, w.settings.precision)
 }
@@ -88,6 +89,7 @@ func (w *jsonWriter) text(s string) {
 	done := 0
 	for i := range len(s) {
 		if escaped := jsonEscape(s[i]); escaped != "" {
+			w.Work(workOfEscape)
 			w.Add(s[done:i])
 			w.Add(escaped)
 			done = i + 1

@@ -31,6 +31,7 @@ func unpackMsgpack(c *lua.Call, limit, offset int) {
 		u.others = len(values)
 		values = append(values, u.value(0))
 	}
+	c.Take(len(values) * bytesOfResult)
 	if !all {
 		next := u.at
 		if next == len(text) {

@@ -41,6 +41,7 @@ func flagOf(name string) Flags {
 type Script struct {
 	Name  string // its hash, which error texts show
 	Flags Flags
+	Cost  Cost
 	chunk *lua.Chunk
 }
 
@@ -50,16 +51,23 @@ type Error string
 func (e Error) Error() string { return string(e) }
 
 // Compile compiles a text. hash must be its Hash.
-func Compile(hash, text string) (*Script, error) {
+func Compile(hash, text string, limits Limits) (*Script, error) {
+	cost := firstLineCost(text)
+	if !cost.Within(limits) {
+		return nil, ErrTooLarge
+	}
 	flags, body, err := shebang(text)
 	if err != nil {
 		return nil, err
 	}
-	chunk, err := lua.Compile("@user_script", body)
+	chunk, err := cost.compile("@user_script", body, limits)
+	if err == ErrTooLarge {
+		return nil, err
+	}
 	if err != nil {
 		return nil, Error("ERR Error compiling script (new function): " + oneLine(err.Error()))
 	}
-	return &Script{Name: hash, Flags: flags, chunk: chunk}, nil
+	return &Script{Name: hash, Flags: flags, Cost: cost, chunk: chunk}, nil
 }
 
 // wordsOf splits the first line into words, which may be quoted.

@@ -9,15 +9,45 @@ import (
 )
 
 const (
-	stepsReplied = 4    // for each value of a script's reply
+	stepsReplied = 4  // for each value of a script's reply
+	bytesReplied = 48 // for each value in a list of a reply, and its encoding
+	workReplied  = 10
 	replyDepth   = 7995 // levels of a script's reply, as in Redis
 )
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
+// answer converts a script's results into its reply. A value counts each time that it occurs there, since the encoding repeats it.
+func (e *Engine) answer(c *lua.Call, results []lua.Value) resp.Value {
+	if len(results) == 0 {
+		return resp.Null()
+	}
+	c.HoldAll()
+	return e.toReply(c, results[0], 0)
+}
+
+// replyText charges for a string in a reply.
+func replyText(c *lua.Call, s string) string {
+	if c.Strict() {
+		c.Charge(len(s) / bytesOfCommandsStep)
+		c.Grow(len(s))
+	}
+	return s
+}
+
+// replyLine is replyText for a status or an error.
+func replyLine(c *lua.Call, s string) string {
+	c.Work(workOfLine + len(s)/bytesPerStep)
+	return oneLine(replyText(c, s))
+}
+
 // toReply converts what a script returned into a reply.
 func (e *Engine) toReply(c *lua.Call, v lua.Value, depth int) resp.Value {
 	c.Charge(stepsReplied)
+	if depth > 0 && c.Strict() {
+		c.Charge(workReplied)
+		c.Grow(bytesReplied)
+	}
 	switch v.Kind() {
 	case lua.KindBoolean:
 		switch {
@@ -31,7 +61,7 @@ func (e *Engine) toReply(c *lua.Call, v lua.Value, depth int) resp.Value {
 		return resp.Int(toInt(f))
 	case lua.KindString:
 		s, _ := v.Text()
-		return resp.BulkString(s)
+		return resp.BulkString(replyText(c, s))
 	case lua.KindTable:
 		if depth == replyDepth {
 			return resp.Error("ERR reached lua stack limit")
@@ -51,11 +81,12 @@ func toInt(f float64) int64 {
 
 // tableToReply converts a table. A table that stands for a reply has one field with a special name, such as err or ok.
 func (e *Engine) tableToReply(c *lua.Call, t *lua.Table, depth int) resp.Value {
+	c.Work(workOfTable)
 	if s, ok := t.GetText("err").Text(); ok {
-		return resp.Error(oneLine(s))
+		return resp.Error(replyLine(c, s))
 	}
 	if s, ok := t.GetText("ok").Text(); ok {
-		return resp.Simple(oneLine(s))
+		return resp.Simple(replyLine(c, s))
 	}
 	if f, ok := t.GetText("double").Number(); ok {
 		return resp.DoubleText(appendNumber(nil, f))
@@ -67,12 +98,12 @@ func (e *Engine) tableToReply(c *lua.Call, t *lua.Table, depth int) resp.Value {
 		return resp.Set(e.pairsToReply(c, m, depth, false)...)
 	}
 	if s, ok := t.GetText("big_number").Text(); ok {
-		return resp.BigNumber(oneLine(s))
+		return resp.BigNumber(replyLine(c, s))
 	}
 	if m := t.GetText("verbatim_string").Table(); m != nil {
 		s, is := m.GetText("string").Text()
 		if _, formatted := m.GetText("format").Text(); is && formatted {
-			return resp.Verbatim(s)
+			return resp.Verbatim(replyText(c, s))
 		}
 	}
 	var list []resp.Value
@@ -156,9 +187,9 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 		n, _ := strconv.ParseInt(string(line), 10, 64)
 		return lua.Number(float64(n)), rest
 	case '+':
-		return field(c.Call, "ok", c.NewString(string(line))), rest
+		return field(c.Call, "ok", c.NewCopy(line)), rest
 	case '-':
-		v := field(c.Call, "err", c.NewString(string(line)))
+		v := field(c.Call, "err", c.NewCopy(line))
 		v.Table().SetText("ignore_error_stats_update", lua.True)
 		return v, rest
 	case '$':
@@ -166,12 +197,12 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 		if n < 0 {
 			return lua.False, rest
 		}
-		return c.NewString(string(rest[:n])), rest[n+2:]
+		return c.NewCopy(rest[:n]), rest[n+2:]
 	case '=':
 		n := length(line)
 		text := c.NewTable(0, 0)
-		text.SetText("format", c.NewString(string(rest[:3])))
-		text.SetText("string", c.NewString(string(rest[4:n])))
+		text.SetText("format", c.NewCopy(rest[:3]))
+		text.SetText("string", c.NewCopy(rest[4:n]))
 		return field(c.Call, "verbatim_string", text.Value()), rest[n+2:]
 	case '_':
 		return lua.Nil, rest
@@ -179,9 +210,10 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 		return lua.Bool(line[0] == 't'), rest
 	case ',':
 		f, _ := strconv.ParseFloat(string(line), 64)
+		c.Work(lua.ScanSteps(string(line), f))
 		return field(c.Call, "double", lua.Number(f)), rest
 	case '(':
-		return field(c.Call, "big_number", c.NewString(string(line))), rest
+		return field(c.Call, "big_number", c.NewCopy(line)), rest
 	case '*', '>':
 		n := length(line)
 		if n < 0 {

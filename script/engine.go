@@ -23,15 +23,18 @@ type Commands interface {
 
 // Engine runs scripts, one at a time.
 type Engine struct {
-	state    *lua.State
-	main     lua.Value // runs a script within the limits of the run
-	env      environment
-	last     *Script   // the script that ran last,
-	body     lua.Value // and its function
-	registry registry  // of an engine for functions
-	commands Commands
-	proto    resp.Protocol // protocol of the replies that the script sees
-	killed   bool
+	functions bool       // it runs functions, and no scripts
+	strict    bool       // the rules that state was made for
+	state     *lua.State // nil until a run needs it
+	main      lua.Value  // runs a script within the limits of the run
+	env       environment
+	last      *Script   // the script that ran last,
+	body      lua.Value // and its function
+	code      int64     // bytes of the compiled script or library that ran last
+	registry  registry  // of an engine for functions
+	commands  Commands
+	proto     resp.Protocol // protocol of the replies that the script sees
+	killed    bool
 
 	run    Run
 	result resp.Value
@@ -62,10 +65,12 @@ type Run struct {
 var ErrKilled = errors.New("script: killed")
 
 // NewEngine returns an engine for scripts, with all libraries that they expect.
-func NewEngine() *Engine { return newEngine(false) }
+func NewEngine() *Engine { return &Engine{} }
 
-func newEngine(functions bool) *Engine {
-	e := &Engine{state: lua.NewState()}
+// prepare makes a state for the strict or for the basic rules.
+func (e *Engine) prepare(strict bool) {
+	functions := e.functions
+	*e = Engine{functions: functions, strict: strict, state: lua.NewState()}
 	s := e.state
 	addStandard(s)
 	e.addRedis(functions)
@@ -76,12 +81,14 @@ func newEngine(functions bool) *Engine {
 		e.addRegistry()
 		e.main = s.NewFunction(e.function)
 	}
-	return e
 }
 
 // Run runs a script. The reply is what the script returned, or an error that it raised. Run returns an error if the script was ended before
 // it was done. Then the caller has to undo its changes.
 func (e *Engine) Run(r Run) (resp.Value, error) {
+	if e.state == nil || e.strict != r.Limits.Strict {
+		e.prepare(r.Limits.Strict)
+	}
 	e.run, e.commands, e.proto, e.killed, e.listed = r, r.Commands, resp.RESP2, false, 0
 	defer e.forget()
 	e.state.Seed(r.Seed)
@@ -121,10 +128,15 @@ func (r *Run) name() string {
 
 const (
 	buffersKeepMax = 64 << 10 // bytes of each buffer that an idle engine keeps
+	stateKeepMax   = 4 << 20  // after a run with more bytes of values and code the state is dropped, since it still refers to some
 )
 
 // forget drops everything that belongs to the caller of Run.
 func (e *Engine) forget() {
+	if _, made := e.state.Used(); made+e.code > stateKeepMax {
+		*e = Engine{functions: e.functions}
+		return
+	}
 	e.run, e.commands, e.result, e.registry.list = Run{}, nil, resp.None, nil
 	clear(e.argv)
 	clear(e.texts)
@@ -141,30 +153,25 @@ func (e *Engine) forget() {
 func (e *Engine) enter(c *lua.Call) {
 	e.env.set(e.state, e.run.Keys, e.run.Args)
 	if e.run.Script != e.last {
-		e.last, e.body = e.run.Script, e.state.Load(e.run.Script.chunk)
+		e.last, e.body, e.code = e.run.Script, e.state.Load(e.run.Script.chunk), e.run.Script.Cost.Bytes
 	}
-	results := c.Invoke(e.body)
-	if len(results) == 0 {
-		e.result = resp.Null()
-		return
-	}
-	e.result = e.toReply(c, results[0], 0)
+	e.result = e.answer(c, c.Invoke(e.body))
 }
 
 // environment has the global variables of one run.
 type environment struct {
-	globals    *lua.Table
-	keys, argv lua.Value // the names KEYS and ARGV
+	keys, argv *lua.Value // the places of KEYS and ARGV among the globals
 	lists      [2]lua.Texts
 }
 
 func (v *environment) prepare(s *lua.State, functions bool) {
-	v.globals, v.keys, v.argv = s.Globals(), lua.String("KEYS"), lua.String("ARGV")
+	globals := s.Globals()
 	if !functions {
-		v.globals.Set(v.keys, lua.Nil)
-		v.globals.Set(v.argv, lua.Nil)
+		globals.SetText("KEYS", lua.False)
+		globals.SetText("ARGV", lua.False)
+		v.keys, v.argv = globals.Place(lua.String("KEYS")), globals.Place(lua.String("ARGV"))
 	}
-	guard(s, v.globals)
+	guard(s, globals)
 }
 
 // guard makes it an error to read a name that the table does not have.
@@ -178,8 +185,9 @@ func guard(s *lua.State, t *lua.Table) {
 }
 
 func (v *environment) set(s *lua.State, keys, args [][]byte) {
-	v.globals.Set(v.keys, v.lists[0].Fill(s, keys))
-	v.globals.Set(v.argv, v.lists[1].Fill(s, args))
+	*v.keys, *v.argv = lua.Nil, lua.Nil // a count of memory must not find those of the last run, which differs between nodes
+	*v.keys = v.lists[0].Fill(s, keys)
+	*v.argv = v.lists[1].Fill(s, args)
 }
 
 // uncaught returns the reply for an error that a script did not catch.

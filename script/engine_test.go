@@ -47,7 +47,7 @@ func TestReplies(t *testing.T) {
 		{"return {KEYS[1], ARGV[1], #KEYS, #ARGV}", "*4|$1|k|$1|a|:1|:2|"},
 		{"return redis.sha1hex('a')", "$40|86f7e437faa5a7fce15d1ddcb9eaeaea377667b8|"},
 	} {
-		s, err := Compile("h", c.text)
+		s, err := Compile("h", c.text, lua.DefaultLimits)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,11 +70,11 @@ func TestLimits(t *testing.T) {
 		"local t = {1} for i = 1, 60 do t = {t, t} end return t",
 		"local s = 'x' while true do s = s .. s end",
 	} {
-		s, err := Compile("h", text)
+		s, err := Compile("h", text, lua.DefaultLimits)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.Run(Run{Script: s, Commands: echo{}, Limits: lua.Limits{Steps: 1e6, Bytes: 1 << 20}}); err == nil {
+		if _, err := e.Run(Run{Script: s, Commands: echo{}, Limits: lua.Limits{Steps: 1e6, Bytes: 1 << 20, Strict: true}}); err == nil {
 			t.Errorf("%s came to an end", text)
 		}
 	}
@@ -91,7 +91,7 @@ func TestShebang(t *testing.T) {
 		{"#!lua \"flags=no-writes\n", "ERR Invalid engine in script shebang"},
 		{"#!lua  flags=no-writes  flags= flags='allow-oom' \nreturn 1", ""},
 	} {
-		s, err := Compile("h", c.text)
+		s, err := Compile("h", c.text, lua.DefaultLimits)
 		if c.want == "" {
 			if err != nil || s.Flags != Shebang|NoWrites|AllowOOM {
 				t.Errorf("%q: %v", c.text, err)
@@ -104,7 +104,7 @@ func TestShebang(t *testing.T) {
 
 // TestSeed: runs with equal seeds get equal random numbers, as replicas need, and the next call gets new ones.
 func TestSeed(t *testing.T) {
-	s, err := Compile("h", "return tostring(math.random())")
+	s, err := Compile("h", "return tostring(math.random())", lua.DefaultLimits)
 	if err != nil {
 		t.Fatal(err)
 	}

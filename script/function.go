@@ -14,6 +14,7 @@ import (
 // Library is a compiled library.
 type Library struct {
 	Name  string
+	Cost  Cost // of compiling it
 	chunk *lua.Chunk
 }
 
@@ -26,11 +27,21 @@ type Function struct {
 	callback    lua.Value
 }
 
+// size returns the bytes that a node keeps for the function. Its name is kept in lower case too.
+func (f *Function) size() int {
+	const overhead = 200
+	return overhead + 2*len(f.Name) + len(f.Description)
+}
+
 // functionsMax is how many functions one library may have.
 const functionsMax = 10_000
 
 // CompileLibrary compiles the code of a library, whose first line is "#!lua name=mylib".
-func CompileLibrary(code string) (*Library, error) {
+func CompileLibrary(code string, limits Limits) (*Library, error) {
+	cost := firstLineCost(code)
+	if !cost.Within(limits) {
+		return nil, ErrTooLarge
+	}
 	if !strings.HasPrefix(code, "#!") {
 		return nil, Error("ERR Missing library metadata")
 	}
@@ -62,11 +73,14 @@ func CompileLibrary(code string) (*Library, error) {
 	case !strings.EqualFold(engine, "lua"):
 		return nil, Error("ERR Engine '" + engine + "' not found")
 	}
-	chunk, err := lua.Compile("@user_function", code[end:])
+	chunk, err := cost.compile("@user_function", code[end:], limits)
+	if err == ErrTooLarge {
+		return nil, err
+	}
 	if err != nil {
 		return nil, Error("ERR Error compiling function: " + oneLine(err.Error()))
 	}
-	l.chunk = chunk
+	l.chunk, l.Cost = chunk, cost
 	return l, nil
 }
 
@@ -96,25 +110,32 @@ func (r *registry) find(name string) *Function {
 }
 
 // NewFunctionEngine returns an engine for functions. Functions get their keys and arguments as parameters.
-func NewFunctionEngine() *Engine { return newEngine(true) }
+func NewFunctionEngine() *Engine { return &Engine{functions: true} }
 
-// Functions runs a library's code and returns the functions that it registers.
-func (e *Engine) Functions(l *Library, limits lua.Limits) ([]Function, error) {
+// Functions runs a library's code. It returns the functions that the code registers, with the steps of the run and the bytes of the list.
+func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, cost Cost, err error) {
+	if e.state == nil || e.strict != limits.Strict {
+		e.prepare(limits.Strict)
+	}
 	e.proto, e.killed = resp.RESP2, false
 	defer e.forget()
 	e.state.OnPause(nil)
-	f := e.state.NewFunction(func(c *lua.Call) { e.register(c, l) })
-	_, err := e.state.Run(f, limits)
+	_, err = e.state.Run(e.state.NewFunction(func(c *lua.Call) { e.register(c, l) }), limits)
 	if raised, ok := err.(*lua.Error); ok {
-		return nil, Error("ERR Error registering functions: " + oneLine(textOf(raised)))
+		return nil, cost, Error("ERR Error registering functions: " + oneLine(textOf(raised)))
 	}
 	if err != nil {
-		return nil, err
+		return nil, cost, err
 	}
-	if len(e.registry.list) == 0 {
-		return nil, Error("ERR No functions registered")
+	if list = e.registry.list; len(list) == 0 {
+		return nil, cost, Error("ERR No functions registered")
 	}
-	return e.registry.list, nil
+	cost.Steps, _ = e.state.Used()
+	for i := range list {
+		list[i].callback = lua.Nil // it would keep the values of this run
+		cost.Bytes += int64(list[i].size())
+	}
+	return list, cost, nil
 }
 
 // addRegistry makes the globals that a library sees while it registers its functions: only a table redis, with a few functions.
@@ -126,7 +147,7 @@ func (e *Engine) addRegistry() {
 		redis.SetText(name, full.GetText(name))
 	}
 	e.registry.globals = s.NewTable(0, 0)
-	e.registry.globals.SetText("redis", redis.Value())
+	e.publish(e.registry.globals, redis)
 	for _, t := range []*lua.Table{redis, e.registry.globals} {
 		guard(s, t)
 		s.FreezeAll(t)
@@ -136,7 +157,7 @@ func (e *Engine) addRegistry() {
 // register runs the library's code.
 func (e *Engine) register(c *lua.Call, l *Library) {
 	r, all := &e.registry, e.state.Globals()
-	r.list, r.loading = nil, true
+	r.list, r.loading, e.code = nil, true, l.Cost.Bytes
 	e.state.SetGlobals(r.globals)
 	defer func() {
 		e.state.SetGlobals(all)
@@ -153,11 +174,7 @@ func (e *Engine) function(c *lua.Call) {
 		raise(c, "ERR Function not found")
 	}
 	results := c.Invoke(f.callback, e.env.lists[0].Fill(e.state, e.run.Keys), e.env.lists[1].Fill(e.state, e.run.Args))
-	if len(results) == 0 {
-		e.result = resp.Null()
-		return
-	}
-	e.result = e.toReply(c, results[0], 0)
+	e.result = e.answer(c, results)
 }
 
 // registerFunction is redis.register_function. Its arguments are a name and a callback, or a table of named arguments.
@@ -170,7 +187,7 @@ func (e *Engine) registerFunction(c *lua.Call) {
 	case 1:
 		f = functionOf(c)
 	case 2:
-		name, ok := lua.ToText(c.Arg(1))
+		name, ok := c.ToText(c.Arg(1))
 		if !ok {
 			raise(c, "ERR first argument to redis.register_function must be a string")
 		}
@@ -181,6 +198,7 @@ func (e *Engine) registerFunction(c *lua.Call) {
 	default:
 		raise(c, "ERR wrong number of arguments to redis.register_function")
 	}
+	c.Work(len(f.Name) + len(f.Name)/bytesOfCommandsStep*len(e.registry.list))
 	switch {
 	case !isName(f.Name):
 		raise(c, "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
@@ -190,6 +208,7 @@ func (e *Engine) registerFunction(c *lua.Call) {
 		raise(c, "ERR too many functions in the library")
 	}
 	c.Charge(len(e.registry.list))
+	c.Keep(f.callback, f.size())
 	e.registry.list = append(e.registry.list, f)
 }
 
@@ -240,6 +259,7 @@ func flagsOf(c *lua.Call, v lua.Value) (flags Flags) {
 		raise(c, "ERR flags argument to redis.register_function must be a table representing function flags")
 	}
 	for i := 1; !t.GetInt(i).IsNil(); i++ {
+		c.Work(stepsPerElement)
 		name, _ := t.GetInt(i).Text()
 		if flagOf(name) == 0 {
 			raise(c, "ERR unknown flag given")

@@ -20,6 +20,19 @@ const (
 	stepsPerBits    = 4  // for each operation of bit
 )
 
+// Steps that the strict rules add.
+const (
+	workOfEscape = 6   // in a string of JSON
+	workOfField  = 6   // in a format of struct
+	workOfHash   = 80  // redis.sha1hex
+	workOfLine   = 100 // a line for the log, or a reply that must be one line
+	workOfWord   = 40  // an argument of redis.log or redis.acl_check_cmd
+	workOfTable  = 30  // a table in a reply, in which the special names are looked up
+)
+
 // onStack is how many values a library function can have on Lua's stack in Redis, with its arguments. Scripts reach this limit when they
 // ask for too many results.
 const onStack = 8000
+
+// bytesOfResult is the memory of each result of a function that may have thousands.
+const bytesOfResult = 16

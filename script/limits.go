@@ -1,6 +1,10 @@
 package script
 
-import "github.com/redoubt-db/redoubt/script/lua"
+import (
+	"strings"
+
+	"github.com/redoubt-db/redoubt/script/lua"
+)
 
 // Limits are the limits of one run. LimitError says which of them was passed.
 type (
@@ -10,3 +14,44 @@ type (
 
 // Steps is the resource of a LimitError for steps. The only other resource is memory.
 const Steps = lua.Steps
+
+// Cost is what compiling a text takes, or loading a library. It is computed, and so the same on all nodes.
+type Cost struct{ Steps, Bytes int64 }
+
+// Add adds another cost.
+func (c *Cost) Add(o Cost) { c.Steps, c.Bytes = c.Steps+o.Steps, c.Bytes+o.Bytes }
+
+// Within reports whether code may cost so much. Limits below the defaults count as the defaults, so that lowering them for runs does not
+// refuse the stored scripts.
+func (c Cost) Within(l Limits) bool {
+	return !l.Strict || c.Steps <= max(l.Steps, lua.DefaultLimits.Steps) && c.Bytes <= max(l.Bytes, lua.DefaultLimits.Bytes)
+}
+
+// ErrTooLarge is the reply for a text whose Cost is not within the limits.
+const ErrTooLarge Error = "ERR the script is too large to compile; script-memory-max and script-steps-max set the limits"
+
+// bytesOfFirstLine is what each byte of a line with "#!" may take when the line is split into words.
+const bytesOfFirstLine = 64
+
+// firstLineCost returns the cost of reading the flags or the name in a text.
+func firstLineCost(text string) Cost {
+	if !strings.HasPrefix(text, "#!") {
+		return Cost{}
+	}
+	return Cost{Bytes: int64(strings.IndexByte(text, '\n')+1) * bytesOfFirstLine}
+}
+
+// compile compiles a text and adds to c what that takes. It stops with ErrTooLarge as soon as c is not within the limits.
+func (c *Cost) compile(source, text string, l Limits) (chunk *lua.Chunk, err error) {
+	defer func() {
+		if !c.Within(l) {
+			recover()
+			err = ErrTooLarge
+		}
+	}()
+	return lua.CompileMetered(source, text, func(steps, bytes int) {
+		if c.Add(Cost{int64(steps), int64(bytes)}); !c.Within(l) {
+			panic(ErrTooLarge)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package script
 import (
 	"crypto/sha1"
 	"encoding/hex"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/script/lua"
@@ -12,6 +13,13 @@ import (
 const (
 	Version       = "7.0.15"
 	versionNumber = 7<<16 | 15
+)
+
+// What scripts that were written for Valkey see in addition. The version is the first one of Valkey, so they expect nothing newer.
+const (
+	serverName    = "redoubt"
+	valkeyVersion = "7.2.4"
+	valkeyNumber  = 7<<16 | 2<<8 | 4
 )
 
 // The cost of a command in steps, and how many bytes of its arguments and reply cost one step.
@@ -55,8 +63,19 @@ func (e *Engine) addRedis(functions bool) {
 		lib.SetText(n.name, lua.Int(n.value))
 	}
 	lib.SetText("REDIS_VERSION", lua.String(Version))
-	s.Globals().SetText("redis", lib.Value())
+	e.publish(s.Globals(), lib)
 	e.addProtectedCall()
+}
+
+// publish puts the table redis among globals. Valkey's name for it comes with the strict rules: earlier runs must not find it.
+func (e *Engine) publish(globals, lib *lua.Table) {
+	globals.SetText("redis", lib.Value())
+	if e.strict {
+		lib.SetText("SERVER_NAME", lua.String(serverName))
+		lib.SetText("VALKEY_VERSION", lua.String(valkeyVersion))
+		lib.SetText("VALKEY_VERSION_NUM", lua.Int(valkeyNumber))
+		globals.SetText("server", lib.Value())
+	}
 }
 
 // raise ends a library function with an error. The error has no position, like those of Redis.
@@ -99,6 +118,9 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 	}
 	c.Charge(stepsCommand + size/bytesOfCommandsStep)
 	reply := e.commands.Call(e.argv, e.proto)
+	if e.strict && reply.Longer(buffersKeepMax) {
+		e.roomForReply(c, reply)
+	}
 	e.reply = reply.Append(e.reply[:0], e.proto) // copied before anything is charged, since that may pause the script and invalidate the reply
 	if reply.IsError() && raises {
 		c.Charge(e.commands.Work())
@@ -107,16 +129,60 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 	c.Charge(e.commands.Work() + len(e.reply)/bytesOfCommandsStep)
 	c.HoldAll()
 	c.Return(e.fromReply(c))
+	if len(e.reply) > buffersKeepMax {
+		c.Work(len(e.reply) / bytesOfCommandsStep)
+		e.reply = nil
+	}
+}
+
+// roomForReply makes the buffer for a long reply. It ends the script if the reply is longer than all its memory. It charges nothing, since
+// the script must not pause here.
+func (e *Engine) roomForReply(c *lua.Call, reply resp.Value) {
+	if reply.Longer(e.run.Limits.Bytes) {
+		c.Exhaust()
+	}
+	size := int64(buffersKeepMax)
+	for reply.Longer(size) {
+		size += size / 4
+	}
+	e.reply = make([]byte, 0, size)
+}
+
+// shortArgumentsMax is how many bytes the arguments of a command may have before their copy is charged.
+const shortArgumentsMax = 1 << 10
+
+// roomForArguments charges for a copy of all arguments, and for the command that reads them. Then it makes the buffer.
+func (e *Engine) roomForArguments(c *lua.Call) {
+	size := 0
+	for _, v := range c.Args() {
+		if s, is := v.Text(); is {
+			size += len(s)
+		} else {
+			size += numberLenMax
+		}
+	}
+	c.Grow(size)
+	c.Charge(size / bytesPerStep)
+	if size > cap(e.text) {
+		clear(e.argv[len(e.argv):cap(e.argv)]) // they would keep earlier buffers
+		e.text = slices.Grow(e.text, size-len(e.text))
+	}
 }
 
 // arguments converts the arguments of the call into those of a command.
 func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
 	e.argv, e.text = e.argv[:0], e.text[:0]
+	unpaid := e.strict
 	for _, v := range c.Args() {
 		from := len(e.text)
 		if f, is := v.Number(); is {
+			c.Work(lua.FormatSteps(f))
 			e.text = appendNumber(e.text, f)
 		} else if s, is := v.Text(); is {
+			if unpaid && from+len(s) > shortArgumentsMax {
+				e.roomForArguments(c)
+				unpaid = false
+			}
 			e.text = append(e.text, s...)
 		} else {
 			return 0, false
@@ -133,13 +199,14 @@ func (e *Engine) writeLog(c *lua.Call) {
 	if c.Len() < 2 {
 		raise(c, "ERR redis.log() requires two arguments or more.")
 	}
-	level, ok := lua.ToNumber(c.Arg(1))
+	level, ok := c.ToNumber(c.Arg(1))
 	if !ok {
 		raise(c, "ERR First argument must be a number (log level).")
 	}
 	if !(level > -1 && level < 4) { // nor NaN
 		raise(c, "ERR Invalid debug level.")
 	}
+	c.Work(workOfLine + c.Len()*workOfWord) // also on the nodes that write no line
 	if e.run.Log == nil {
 		return
 	}
@@ -163,7 +230,7 @@ func (e *Engine) setProtocol(c *lua.Call) {
 	if c.Len() != 1 {
 		raise(c, "ERR redis.setresp() requires one argument.")
 	}
-	switch f, _ := lua.ToNumber(c.Arg(1)); f {
+	switch f, _ := c.ToNumber(c.Arg(1)); f {
 	case 2:
 		e.proto = resp.RESP2
 	case 3:
@@ -177,8 +244,9 @@ func sha1Hex(c *lua.Call) {
 	if c.Len() != 1 {
 		raise(c, "ERR wrong number of arguments")
 	}
-	s, _ := lua.ToText(c.Arg(1))
+	s, _ := c.ToText(c.Arg(1))
 	c.Charge(len(s) / 4)
+	c.Work(workOfHash + len(s)/bytesPerStep)
 	c.Return(c.NewString(Hash([]byte(s))))
 }
 
@@ -200,6 +268,7 @@ func errorReply(c *lua.Call) {
 		c.Return(field(c, "err", c.NewString("ERR wrong number or type of arguments")))
 		return
 	}
+	c.Work(len(text) / bytesPerStep)
 	c.Return(field(c, "err", c.NewString(withCode(text))))
 }
 
@@ -228,7 +297,7 @@ func setReplication(c *lua.Call) {
 	if c.Len() != 1 {
 		raise(c, "ERR redis.set_repl() requires two arguments.")
 	}
-	if f, ok := lua.ToNumber(c.Arg(1)); !ok || lua.ToInt(f)&^replicateAll != 0 {
+	if f, ok := c.ToNumber(c.Arg(1)); !ok || lua.ToInt(f)&^replicateAll != 0 {
 		raise(c, "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
 	}
 }
@@ -238,6 +307,7 @@ func (e *Engine) checkCommand(c *lua.Call) {
 	if c.Len() == 0 {
 		raise(c, "ERR Please specify at least one argument for this redis lib call")
 	}
+	c.Work(stepsCommand + c.Len()*workOfWord)
 	if _, ok := e.arguments(c); !ok {
 		raise(c, "ERR Lua redis lib command arguments must be strings or integers")
 	}

@@ -41,6 +41,7 @@ func (f *fields) next() (letter byte, size int, ok bool) {
 		return 0, 0, false
 	}
 	f.Charge(stepsPerField)
+	f.Work(workOfField)
 	letter = f.format[0]
 	f.format = f.format[1:]
 	switch letter {
@@ -69,6 +70,7 @@ func (f *fields) number(otherwise int) int {
 	}
 	n := 0
 	for f.format != "" && f.format[0]-'0' <= 9 {
+		f.Work(1)
 		digit := int(f.format[0] - '0')
 		if n > (math.MaxInt32-digit)/10 {
 			f.Errorf("integral size overflow")
@@ -230,6 +232,9 @@ func structUnpack(c *lua.Call) {
 			c.ArgError(2, "data string too short")
 		}
 	}
+	if c.Strict() {
+		c.HoldAll()
+	}
 	var values []lua.Value
 	for {
 		letter, size, ok := f.next()
@@ -263,6 +268,7 @@ func structUnpack(c *lua.Call) {
 		case 's':
 			size = strings.IndexByte(data[at:], 0)
 			if size < 0 {
+				c.Work((len(data) - at) / bytesOfCommandsStep)
 				c.Errorf("unfinished string in data")
 			}
 			values = append(values, c.NewPart(data[at:at+size]))
@@ -272,6 +278,7 @@ func structUnpack(c *lua.Call) {
 		}
 		at += size
 	}
+	c.Take(len(values) * bytesOfResult)
 	for _, v := range values {
 		c.Push(v)
 	}
@@ -281,7 +288,7 @@ func structUnpack(c *lua.Call) {
 // previous returns the last value as a size.
 func (f *fields) previous(values []lua.Value) int {
 	if len(values) > 0 {
-		if n, ok := lua.ToNumber(values[len(values)-1]); ok {
+		if n, ok := f.ToNumber(values[len(values)-1]); ok {
 			return int(lua.ToUnsigned(n)) // numbers above 2^63-1 become negative
 		}
 	}

@@ -35,6 +35,9 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 		case reason == error(mvcc.ErrAllowance):
 			tx.Rollback(mark)
 			v, fault = command.ErrorReply(keyspace.ErrTooMuch), nil
+		case reason == error(resp.ErrTooLong): // a reply to a script
+			tx.Rollback(mark)
+			v, fault = command.ErrorReply(command.ScriptTooMuch(tx.ScriptLimits().Bytes)), nil
 		default:
 			m.survive(spec, reason)
 			tx.Rollback(mark)

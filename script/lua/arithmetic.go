@@ -52,8 +52,8 @@ func arithmeticEvent(op token) event {
 func (c *Call) calculate(site int32, op token, a, b Value) Value {
 	c.site = site
 	c.at()
-	x, ok1 := ToNumber(a)
-	y, ok2 := ToNumber(b)
+	x, ok1 := c.ToNumber(a)
+	y, ok2 := c.ToNumber(b)
 	if ok1 && ok2 {
 		return Number(arithmetic(op, x, y))
 	}
@@ -222,7 +222,7 @@ func (b *builder) unary(e *unary) eval {
 func (c *Call) negate(site int32, v Value) Value {
 	c.site = site
 	c.at()
-	if f, ok := ToNumber(v); ok {
+	if f, ok := c.ToNumber(v); ok {
 		return Number(-f)
 	}
 	f := c.metatable(v).event(eventUnm)

@@ -35,7 +35,8 @@ func baseAssert(c *Call) {
 func baseError(c *Call) {
 	v := c.Arg(1)
 	level := c.OptInt(2, 1)
-	if text, ok := ToText(v); ok && level > 0 {
+	if text, ok := c.ToText(v); ok && level > 0 {
+		c.Take(len(text))
 		v = c.NewString(c.above(level) + text)
 	}
 	c.Throw(v)
@@ -44,6 +45,7 @@ func baseError(c *Call) {
 // above returns the place of a call that many levels further out, as error texts begin with it. It is empty for a function that was
 // replaced by a tail call.
 func (c *Call) above(level int) string {
+	c.Work(min(level, c.depth))
 	at := c
 	for ; level > 0; level-- {
 		skip := int(at.tails)
@@ -181,7 +183,7 @@ func baseUnpack(c *Call) {
 	for i := from; i <= to; i++ {
 		c.out = append(c.out, t.GetInt(i))
 	}
-	c.give(c.out)
+	c.giveOut()
 }
 
 // baseCollect replies as if it had collected garbage. Go does that by itself.

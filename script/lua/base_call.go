@@ -16,8 +16,10 @@ func (c *Call) Protect(f Value, args ...Value) (results []Value, err *Error) {
 			return // no error, a passed limit, or a fault of the program
 		}
 		recover()
+		unwound := max(s.top.height-c.height, 0)
 		s.raised, s.levels, s.top = nil, levels, c
 		err = e
+		s.Work(unwound * workOfUnwind)
 	}()
 	return s.invoke(f, args...).values(), nil
 }
@@ -31,7 +33,7 @@ func basePcall(c *Call) {
 		return
 	}
 	c.out = append(append(c.out[:0], True), results...)
-	c.give(c.out)
+	c.giveOut()
 }
 
 func baseXpcall(c *Call) {
@@ -39,7 +41,7 @@ func baseXpcall(c *Call) {
 	results, err := c.Protect(c.args[0])
 	if err == nil {
 		c.out = append(append(c.out[:0], True), results...)
-		c.give(c.out)
+		c.giveOut()
 		return
 	}
 	c.Charge(stepsCaught)
@@ -71,7 +73,7 @@ func baseLoad(c *Call) {
 		if piece.IsNil() {
 			break
 		}
-		s, ok := ToText(piece)
+		s, ok := c.ToText(piece)
 		if !ok {
 			c.Return(Nil, c.NewString(readerText))
 			return
@@ -79,6 +81,7 @@ func baseLoad(c *Call) {
 		if s == "" {
 			break
 		}
+		c.Work(len(s) / bytesAStep)
 		c.Grow(len(s))
 		b.WriteString(s)
 		c.Hold(b.Len())
@@ -92,6 +95,10 @@ const (
 )
 
 func (c *Call) load(source, text string) {
+	if c.limits.Strict {
+		c.loadMetered(source, text)
+		return
+	}
 	c.Charge(stepsClosure + len(text)*stepsPerSourceByte)
 	c.Grow(len(text) * bytesPerSourceByte)
 	chunk, err := Compile(strings.Clone(source), text)
@@ -104,11 +111,29 @@ func (c *Call) load(source, text string) {
 	c.Return(f)
 }
 
+// loadMetered is load by the strict rules, which charge while the text is compiled.
+func (c *Call) loadMetered(source, text string) {
+	c.HoldAll()
+	code := &loaded{}
+	u := unit{source: source, loaded: code, meter: func(steps, bytes int) {
+		c.Charge(steps)
+		c.Grow(bytes)
+		code.bytes += bytes
+	}}
+	chunk, err := u.compile(text)
+	if err != nil {
+		c.Charge(workOfError)
+		c.Return(Nil, c.NewString(err.Error()))
+		return
+	}
+	c.Return(c.Load(chunk))
+}
+
 func baseToNumber(c *Call) {
 	v := c.Any(1)
 	base := int(int32(c.OptInt(2, 10)))
 	if base == 10 {
-		if f, ok := ToNumber(v); ok {
+		if f, ok := c.ToNumber(v); ok {
 			c.Return(Number(f))
 			return
 		}
@@ -119,6 +144,7 @@ func baseToNumber(c *Call) {
 	if base < 2 || base > 36 {
 		c.ArgError(2, "base out of range")
 	}
+	c.Work(workOfInteger + 2*len(text))
 	if f, ok := parseInteger(text, base); ok {
 		c.Return(Number(f))
 		return

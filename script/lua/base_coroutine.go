@@ -25,7 +25,7 @@ func coResume(c *Call) {
 		return
 	}
 	c.out = append(append(c.out[:0], True), values...)
-	c.give(c.out)
+	c.giveOut()
 }
 
 // enterThread resumes a thread, or returns an error if it cannot be resumed.
@@ -49,7 +49,7 @@ func coWrap(c *Call) {
 			return
 		}
 		v := err.Value
-		if text, ok := ToText(v); ok {
+		if text, ok := c.ToText(v); ok {
 			v = c.NewString(c.prev.place() + text)
 		}
 		c.Throw(v)

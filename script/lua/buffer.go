@@ -7,6 +7,7 @@ type Buffer struct {
 	*Call
 	Bytes   []byte // after Room, callers may append to it
 	charged int
+	beside  int // bytes that the function holds in addition
 }
 
 // bytesMadePerStep is less than bytesPerStep, since the smaller buffers before the last one had to be filled too.
@@ -26,10 +27,13 @@ func (b *Buffer) Room(n int) {
 		if b.charged > 0 {
 			need = max(need, 2*b.charged, bufferMin)
 		}
-		b.Hold(b.charged)
+		b.Hold(b.beside + b.charged)
 		b.Grow(need - b.charged)
 		b.Charge((need - b.charged) / bytesMadePerStep)
 		b.charged = need
+		if b.limits.Strict {
+			b.Hold(b.beside + need)
+		}
 		b.Bytes = append(make([]byte, 0, need), b.Bytes...)
 	}
 }
@@ -50,11 +54,15 @@ func (b *Buffer) AddByte(c byte) {
 func (b *Buffer) Value() Value {
 	b.Charge(stepsNewString)
 	b.Grow(bytesString)
-	text := textOf(b.Bytes)
-	if unused := cap(b.Bytes) - len(text); unused > len(text)/2+bufferSpare {
-		text = strings.Clone(text)
+	return newString(fitted(b.Bytes))
+}
+
+// fitted is textOf, but makes a copy if b has much unused room, for which the string would not count.
+func fitted(b []byte) string {
+	if cap(b)-len(b) > len(b)/2+bufferSpare {
+		return string(b)
 	}
-	return newString(text)
+	return textOf(b)
 }
 
 // NewPart makes a string from a part of another one. It copies the part, which would otherwise keep the whole string in memory, and count

@@ -30,7 +30,7 @@ func (c *Call) Any(i int) Value {
 
 // Text is an argument that must be a string; numbers are converted.
 func (c *Call) Text(i int) string {
-	s, ok := ToText(c.Arg(i))
+	s, ok := c.ToText(c.Arg(i))
 	if !ok {
 		c.TypeError(i, "string")
 	}
@@ -50,7 +50,7 @@ func (c *Call) Number(i int) float64 {
 	if v := c.Arg(i); v.isNumber() {
 		return v.float()
 	}
-	f, ok := ToNumber(c.Arg(i))
+	f, ok := c.ToNumber(c.Arg(i))
 	if !ok {
 		c.TypeError(i, "number")
 	}
@@ -95,7 +95,7 @@ func (c *Call) Return(values ...Value) {
 		return
 	}
 	c.out = append(c.out[:0], values...)
-	c.give(c.out)
+	c.giveOut()
 }
 
 // Push adds to what the function returns, for results that come one by one.
@@ -132,6 +132,12 @@ func (c *Call) TypeError(i int, expected string) {
 
 // Errorf raises a text with the position of the script in front, such as "user_script:1: ". It does not return.
 func (c *Call) Errorf(format string, args ...any) {
+	for _, a := range args {
+		if text, ok := a.(string); ok {
+			c.Work(len(text) / bytesAStep)
+			c.Take(2 * len(text)) // Sprintf copies it twice
+		}
+	}
 	c.Throw(c.NewString(c.prev.place() + fmt.Sprintf(format, args...)))
 }
 
@@ -142,6 +148,9 @@ func (s *State) Invoke(f Value, args ...Value) []Value { return s.invoke(f, args
 // invoke calls back from Go, and returns the call that holds the results.
 func (s *State) invoke(f Value, args ...Value) *Call {
 	c := s.top
+	if s.limits.Strict {
+		s.steps -= workOfInvoke // the call checks whether any are left
+	}
 	if s.levels++; s.levels >= levelsMax {
 		s.levels--
 		c.fail("C stack overflow")

@@ -187,6 +187,10 @@ func (s *State) atMost(a, b Value) bool {
 // comparer returns the metamethod if both values have the same one.
 func (s *State) comparer(a, b Value, e event) Value {
 	f := s.metatable(a).event(e)
+	s.Work(2 * workOfProbe)
+	if text, ok := f.Text(); ok {
+		s.Work(len(text) / comparedPerStep)
+	}
 	if f.IsNil() || !RawEqual(f, s.metatable(b).event(e)) {
 		return Nil
 	}

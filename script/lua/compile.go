@@ -24,16 +24,20 @@ const (
 
 // builder compiles one function.
 type builder struct {
-	source string
+	unit   *unit
 	proto  *proto
 	free   int // the first register that is not in use
 	nodes  int // compiled so far
+	weight int // of the code so far: see weightPerStep
 	depth  int // nodes around the one that is being compiled
 	zero   Value
 }
 
-func compile(source string, f *body) *proto {
-	b := &builder{source: source, proto: &proto{source: source, params: len(f.params), variadic: f.variadic, arg: -1}}
+func compile(u *unit, f *body) *proto {
+	if f.compiled != nil {
+		return f.compiled
+	}
+	b := &builder{unit: u, proto: &proto{source: u.source, loaded: u.loaded, params: len(f.params), variadic: f.variadic, arg: -1}}
 	p := b.proto
 	p.sites = append(p.sites, site{line: int32(f.line)})
 	for _, u := range f.upvalues {
@@ -57,19 +61,25 @@ func compile(source string, f *body) *proto {
 	}
 	p.sites[0].live = int32(b.free)
 	p.run = b.block(f.block)
-	p.steps = stepsCall + int64(b.nodes/nodesPerStep)
+	p.price = price{stepsCall + int64(b.nodes/nodesPerStep), stepsCall + int64((b.weight+p.params)/weightPerStep)}
+	f.compiled = p
 	return p
 }
 
 // bind gives a local the next register.
-func (b *builder) bind(l *local) { l.reg = b.take(1) }
+func (b *builder) bind(l *local) {
+	l.reg = b.take(1)
+	if l.captured {
+		b.weight += weightOfCell
+	}
+}
 
 // take returns the first of n new registers.
 func (b *builder) take(n int) int {
 	at := b.free
 	b.free += n
 	if b.free > registersMax {
-		panic(&SyntaxError{fmt.Sprintf("%s:%d: function or expression too complex", shownSource(b.source), b.proto.sites[len(b.proto.sites)-1].line)})
+		panic(&SyntaxError{fmt.Sprintf("%s:%d: function or expression too complex", shownSource(b.unit.source), b.proto.sites[len(b.proto.sites)-1].line)})
 	}
 	return at
 }
@@ -103,9 +113,14 @@ func name(e expression) operand {
 // nested counts how deeply the Go functions of the compiled code call each other.
 func (b *builder) nested() func() {
 	b.nodes++
+	b.weight++
+	b.unit.descend()
 	b.depth++
 	b.proto.height = max(b.proto.height, b.depth)
-	return func() { b.depth-- }
+	return func() {
+		b.depth--
+		b.unit.depth--
+	}
 }
 
 // quiet reports whether an expression neither runs other code nor allocates memory. Then values that are held meanwhile need no register.

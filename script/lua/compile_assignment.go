@@ -22,6 +22,7 @@ func (b *builder) assignment(s *assignment) exec {
 	at := b.free
 	values := b.list(s.values, len(s.targets))
 	b.take(len(s.targets))
+	b.weight += len(s.targets)
 	stores, r := make([]store, len(s.targets)), uint8(free)
 	for i, t := range s.targets {
 		if x, ok := t.(*index); ok {
@@ -86,7 +87,9 @@ func (b *builder) count(r uint8, value expression) exec {
 	if l, ok := plain(e.left); !ok || l != r {
 		return nil
 	}
+	weight := b.weight
 	slow := b.expression(value)
+	b.weight = weight
 	if k, ok := b.fixed(e.right); ok && k.isNumber() {
 		n := k.float()
 		return func(c *Call) signal {

@@ -121,28 +121,32 @@ func (c *Call) collect(site int32, from, n int, more spread) (values []Value, fr
 	further := more(c)
 	n += from
 	if end := n + len(further); end <= windowSize {
+		c.Work(len(further) / valuesPerStep)
 		copy(c.regs[n:], further)
 		return c.regs[from:end], end
 	}
-	c.spread = append(append(c.spread[:0], c.regs[from:n]...), further...)
+	values = append(append(c.spread[:0], c.regs[from:n]...), further...)
+	c.spread = values
 	c.site = site
 	c.at()
-	c.Charge(len(c.spread))
-	c.Grow(len(c.spread) * bytesSlot)
-	return c.spread, from
+	c.Charge(len(values))
+	c.Grow(len(values) * bytesSlot)
+	return values, from
 }
 
 // function compiles the making of a function.
 func (b *builder) function(e *body) eval {
-	p := compile(b.source, e)
+	p := compile(b.unit, e)
 	site := b.site(e.endLine, operand{}, operand{})
 	size := bytesClosure + bytesUpvalue*len(p.captures)
+	b.weight += weightPerStep * len(p.captures)
 	return func(c *Call) Value {
 		s := c.State
 		c.site = site
 		c.at()
 		s.Charge(stepsClosure)
 		s.Grow(size)
+		s.Take(bytesCell * len(p.captures))
 		s.serial++
 		f := &function{header: header{kind: KindFunction}, serial: s.serial, proto: p}
 		if len(p.captures) > 0 {

@@ -80,6 +80,7 @@ func (b *builder) all(e expression) spread {
 // into compiles an expression whose value goes into a register.
 func (b *builder) into(r int, e expression) exec {
 	to := uint8(r)
+	b.weight++
 	if k, ok := b.fixed(e); ok {
 		return func(c *Call) signal { c.regs[to] = k; return next }
 	}
@@ -92,6 +93,7 @@ func (b *builder) into(r int, e expression) exec {
 
 func (b *builder) global(e *global) eval {
 	key := e.name
+	b.weight += weightOfLookup
 	site := b.site(e.line, operand{}, operand{})
 	return func(c *Call) Value {
 		t := c.globals
@@ -105,6 +107,7 @@ func (b *builder) global(e *global) eval {
 }
 
 func (b *builder) index(e *index) eval {
+	b.weight += weightOfLookup
 	site := b.site(e.line, name(e.object), operand{})
 	if k, ok := b.fixed(e.key); ok && k.isString() {
 		return b.field(e, k.str(), site)

@@ -8,14 +8,23 @@ func (c *Call) turn(steps int64) {
 	}
 }
 
-// stepsSince returns what one round of a loop costs. nodes is how many nodes had been compiled before its body.
-func (b *builder) stepsSince(nodes int) int64 { return stepsLoop + int64((b.nodes-nodes)/nodesPerStep) }
+// priceSince returns what one round of a loop costs. nodes and weight are the builder's from before the body. The code around the loop
+// gets that weight back, since each round pays for itself.
+func (b *builder) priceSince(nodes, weight int) price {
+	p := price{stepsLoop + int64((b.nodes-nodes)/nodesPerStep), stepsLoop + int64((b.weight-weight)/weightPerStep)}
+	b.weight = weight
+	return p
+}
 
 func (b *builder) whileLoop(s *whileLoop) exec {
-	nodes := b.nodes
-	test, body := b.condition(s.condition), b.block(s.block)
-	steps := b.stepsSince(nodes)
+	nodes, weight := b.nodes, b.weight
+	test := b.condition(s.condition)
+	tested := b.weight
+	body := b.block(s.block)
+	round := b.priceSince(nodes, weight)
+	b.weight = tested // the last test belongs to no round
 	return func(c *Call) signal {
+		steps := c.stepsOf(round)
 		for test(c) {
 			c.turn(steps)
 			if s := body(c); s != next {
@@ -32,11 +41,12 @@ func (b *builder) whileLoop(s *whileLoop) exec {
 func (b *builder) repeatLoop(s *repeatLoop) exec {
 	free := b.free
 	defer func() { b.free = free }()
-	nodes := b.nodes
+	nodes, weight := b.nodes, b.weight
 	body := b.statements(s.block)
 	until := b.condition(s.until)
-	steps := b.stepsSince(nodes)
+	round := b.priceSince(nodes, weight)
 	return func(c *Call) signal {
+		steps := c.stepsOf(round)
 		for {
 			c.turn(steps)
 			if s := body(c); s != next {
@@ -62,12 +72,14 @@ func (b *builder) numericLoop(s *numericLoop) exec {
 	}
 	site := b.site(s.line, operand{}, operand{})
 	prepare := b.list([]expression{s.start, s.stop, step}, 3)
+	weight := b.weight
 	b.bind(s.local)
 	r, captured := uint8(s.local.reg), s.local.captured
 	nodes := b.nodes
 	body := b.block(s.block)
-	steps := b.stepsSince(nodes)
+	round := b.priceSince(nodes, weight)
 	return func(c *Call) signal {
+		steps := c.stepsOf(round)
 		prepare(c)
 		c.site = site
 		i := c.loopNumber(c.regs[r], "initial value")
@@ -92,7 +104,7 @@ func (b *builder) numericLoop(s *numericLoop) exec {
 }
 
 func (c *Call) loopNumber(v Value, what string) float64 {
-	f, ok := ToNumber(v)
+	f, ok := c.ToNumber(v)
 	if !ok {
 		c.at()
 		c.fail("'for' " + what + " must be a number")
@@ -109,6 +121,8 @@ func (b *builder) genericLoop(s *genericLoop) exec {
 	n := len(s.locals)
 	first := b.free
 	site := b.site(s.line, operand{}, operand{"local", "(for generator)"})
+	weight := b.weight
+	b.weight += n / nilsPerWeight
 	for _, l := range s.locals {
 		b.bind(l)
 	}
@@ -118,8 +132,9 @@ func (b *builder) genericLoop(s *genericLoop) exec {
 	b.free = first + n
 	nodes := b.nodes
 	body := b.block(s.block)
-	steps := b.stepsSince(nodes)
+	round := b.priceSince(nodes, weight)
 	return func(c *Call) signal {
+		steps := c.stepsOf(round)
 		prepare(c)
 		position := 0
 		for {

@@ -121,6 +121,7 @@ func (b *builder) list(values []expression, n int) exec {
 	free := b.free
 	defer func() { b.free = free }()
 	end := free + n
+	b.weight += n / nilsPerWeight
 	var steps []exec
 	for i, e := range values {
 		at := b.free
@@ -157,9 +158,13 @@ func (b *builder) ifStatement(s *ifStatement) exec {
 	for i, e := range s.conditions {
 		tests[i] = b.condition(e)
 	}
+	before, heaviest := b.weight, b.weight
 	for i, e := range s.blocks {
+		b.weight = before
 		blocks[i] = b.block(e)
+		heaviest = max(heaviest, b.weight)
 	}
+	b.weight = heaviest
 	if len(tests) == 1 {
 		test, then := tests[0], blocks[0]
 		if len(blocks) == 1 {

@@ -36,6 +36,7 @@ func (b *builder) table(e *table) eval {
 		}
 	}
 	total := elements
+	b.weight += weightPerStep * len(e.items)
 	elements, keys = rounded(elements), rounded(keys)
 	return func(c *Call) Value {
 		c.site = site
@@ -60,7 +61,9 @@ func (t *Table) extend(c *Call, elements int, values []Value) {
 	c.at()
 	c.Charge(len(values))
 	if n := elements + len(values); n > len(t.array) {
+		c.passing = true
 		t.resize(n, len(t.nodes))
+		c.passing = false
 	}
 	copy(t.array[elements:], values)
 }

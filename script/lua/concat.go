@@ -49,6 +49,7 @@ func (c *Call) join(values []Value) Value {
 		if v.isString() {
 			size += len(v.str().text)
 		} else {
+			c.Work(FormatSteps(v.float()))
 			size += numberBytesMax
 		}
 	}
@@ -63,7 +64,7 @@ func (c *Call) join(values []Value) Value {
 	}
 	c.Charge(stepsNewString + len(b)/bytesPerStep)
 	c.Grow(bytesString)
-	return newString(textOf(b))
+	return newString(fitted(b))
 }
 
 const numberBytesMax = 24 // of a number as text

@@ -35,6 +35,7 @@
 //
 //   - c.Charge(n) takes n steps of 5 ns, c.Grow(n) n bytes. NewString, NewTable and Table.Set charge for what they make; Charge for loops over positions,
 //     elements and bytes. A passed limit ends the script by a panic that pcall does not catch, so hold nothing that needs a defer.
+//   - c.Work and c.Take do the same, but only with Limits.Strict. c.ToNumber and c.ToText charge for converting.
 //   - c.Invoke(f, args...) calls back. Errors of f pass through.
 //   - c.Index, c.SetIndex, c.Less and c.ToString honour metamethods; Table.Get, Table.Set and RawEqual do not. Before Table.Set, ask Table.ReadOnly.
 //   - A library with settings puts them back by State.OnRun, since a run leaves nothing behind.

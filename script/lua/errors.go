@@ -29,6 +29,7 @@ func (s *State) raise(err error) {
 
 // Throw raises a value as error does. It does not return.
 func (s *State) Throw(v Value) {
+	s.Work(workOfError)
 	c := s.top
 	if c.isLibrary() && c.prev != nil {
 		c = c.prev
@@ -97,7 +98,7 @@ func shownSource(source string) string {
 		return "..." + source[len(source)-(sourceShownMax-len("...")-1):]
 	}
 	const around = `[string "..."]`
-	line, _, more := strings.Cut(source, "\n")
+	line, _, more := strings.Cut(source[:min(len(source), sourceShownMax)], "\n")
 	if i := strings.IndexByte(line, '\r'); i >= 0 {
 		line, more = line[:i], true
 	}

@@ -72,16 +72,23 @@ func (c *Call) deepen() *Call {
 
 // newStretch gives a call a new part of the stack. It begins with the registers that the caller has prepared.
 func (c *Call) newStretch(prepared []Value) {
+	if c.limits.Strict {
+		c.nextPart(prepared)
+		return
+	}
 	if c.stretch == nil {
-		size := stretchSize
-		if c.thread != c.main {
-			size = stretchSmall
-			c.prev.growStack(size * bytesSlot)
-		}
-		c.stretch = make([]Value, size)
+		c.stretch = c.makeStretch()
 	}
 	copy(c.stretch, prepared)
 	c.regs, c.left = (*[windowSize]Value)(c.stretch), len(c.stretch)
+}
+
+func (c *Call) makeStretch() []Value {
+	if c.thread == c.main {
+		return make([]Value, stretchSize)
+	}
+	c.prev.growStack(stretchSmall * bytesSlot)
+	return make([]Value, stretchSmall)
 }
 
 // rise prepares the stack for a function whose Go calls go deeper than any before in this thread. The main thread's stack is kept for all
@@ -99,7 +106,10 @@ func (c *Call) rise(height int) {
 
 func (c *Call) growStack(bytes int) {
 	c.at()
+	c.Work(bytes / bytesMadePerStep)
+	c.passing = true
 	c.Grow(bytes)
+	c.passing = false
 	c.thread.stack += bytes
 }
 
@@ -153,7 +163,7 @@ func (c *Call) call(register uint8, n int) *Call {
 // callLibrary calls a library's function. Its own registers begin at free.
 func (c *Call) callLibrary(fn *function, args []Value, free int) *Call {
 	s := c.State
-	if s.steps -= stepsCall; s.steps < 0 {
+	if s.steps -= s.stepsOf(price{stepsCall, stepsCall + workOfLibrary}); s.steps < 0 {
 		s.spent()
 	}
 	n := c.enter(free)
@@ -181,6 +191,7 @@ func (c *Call) callAny(f Value, args []Value, free int) *Call {
 		if !handler.isClosure() {
 			c.failCall(f)
 		}
+		c.Work(workOfInvoke + 2*len(args))
 		args = append([]Value{f}, args...)
 		f = handler
 	}
@@ -193,7 +204,7 @@ func (c *Call) callAny(f Value, args []Value, free int) *Call {
 // script runs a script's function whose parameters are in its registers.
 func (c *Call) script(fn *function, below int) *Call {
 	s, p := c.State, fn.proto
-	if s.steps -= p.steps; s.steps < 0 {
+	if s.steps -= s.stepsOf(p.price); s.steps < 0 {
 		s.spent()
 	}
 	if c.height = below + p.height; c.height > s.highest {
@@ -221,6 +232,7 @@ func (c *Call) prepare(p *proto) {
 		if p.argUsed {
 			c.site = 0
 			c.at()
+			c.Work(len(c.args))
 			t := c.NewTable(len(c.args), 1)
 			copy(t.array, c.args)
 			t.SetText("n", Int(len(c.args)))
@@ -238,13 +250,14 @@ func (c *Call) replace(below int) {
 	for again := true; again; {
 		fn, args := c.first[0].fn(), c.results
 		s, p := c.State, fn.proto
-		if s.steps -= p.steps; s.steps < 0 {
+		if s.steps -= s.stepsOf(p.price); s.steps < 0 {
 			s.spent()
 		}
 		if c.height = below + p.height; c.height > s.highest {
 			c.rise(c.height)
 		}
 		if p.variadic { // the arguments may be in registers that the function will use
+			c.Work(workOfInvoke + 2*len(args))
 			c.args = append([]Value(nil), args[min(len(args), p.params):]...)
 		}
 		have := copy(c.regs[:p.params], args)

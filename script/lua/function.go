@@ -38,8 +38,9 @@ type proto struct {
 	boxed    []uint8    // registers of captured parameters
 	captures []capturer // the upvalues
 	sites    []site
-	steps    int64 // what a call costs, which depends on the size of the function
-	height   int   // how deeply its Go functions call each other
+	loaded   *loaded // the text that it is part of, if a script has compiled that
+	price    price   // what a call costs, which depends on the size of the function
+	height   int     // how deeply its Go functions call each other
 	run      exec
 }
 
@@ -75,7 +76,17 @@ func (o operand) describe(k Kind) string {
 type Chunk struct{ main *proto }
 
 // Compile compiles a text. Error texts show the source as in Lua: "@user_script" becomes "user_script:1: ...". The error is a *SyntaxError.
-func Compile(source, text string) (chunk *Chunk, err error) {
+func Compile(source, text string) (*Chunk, error) {
+	return CompileMetered(source, text, func(int, int) {})
+}
+
+// CompileMetered is Compile for a text that may be too large. The meter is told the same on every machine, and its panic passes through.
+func CompileMetered(source, text string, m Meter) (*Chunk, error) {
+	return (&unit{source: source, meter: m}).compile(text)
+}
+
+func (u *unit) compile(text string) (chunk *Chunk, err error) {
+	u.meter(stepsOfChunk+len(text), bytesOfChunk+len(u.source)+copiesOfText*len(text))
 	defer func() {
 		switch e := recover().(type) {
 		case nil:
@@ -85,7 +96,7 @@ func Compile(source, text string) (chunk *Chunk, err error) {
 			panic(e)
 		}
 	}()
-	return &Chunk{compile(source, parse(shownSource(source), text))}, nil
+	return &Chunk{compile(u, parse(u, text))}, nil
 }
 
 // Load makes a function that runs a chunk. It may run any number of times, and ... has its arguments. Scripts cannot find out whether a

@@ -12,6 +12,7 @@ func (e *SyntaxError) Error() string { return e.Text }
 
 // lexer cuts a text into tokens.
 type lexer struct {
+	*unit
 	chunk string // name of the source in error texts
 	text  string
 	at    int // the next byte
@@ -94,6 +95,7 @@ func (l *lexer) peekByte(ahead int) byte {
 }
 
 func (l *lexer) scan() {
+	l.meter(stepsOfToken, bytesOfToken)
 	for l.at < len(l.text) {
 		l.start = l.at
 		c := l.text[l.at]

@@ -129,6 +129,7 @@ func (l *lexer) numeral() {
 		l.at++
 	}
 	f, ok := ParseNumber(l.text[l.start:l.at])
+	l.meter(ScanSteps(l.text[l.start:l.at], f), 0)
 	if !ok {
 		l.lexical("malformed number")
 	}

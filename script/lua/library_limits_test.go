@@ -36,7 +36,7 @@ func TestLibrariesKeepLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 		const steps = 30_000_000
-		_, err = s.Run(s.Load(chunk), Limits{Steps: steps, Bytes: 16 << 20})
+		_, err = s.Run(s.Load(chunk), Limits{Steps: steps, Bytes: 16 << 20, Strict: true})
 		var limit *LimitError
 		if !errors.As(err, &limit) || limit.Resource != c.want {
 			t.Errorf("%s ends with %v", c.script, err)

@@ -31,6 +31,7 @@ const (
 	bytesNode    = 40
 	bytesClosure = 64
 	bytesUpvalue = 8
+	bytesCell    = 24       // by the strict rules
 	bytesThread  = 24 << 10 // including its goroutine
 	bytesHeight  = 150      // of a goroutine's stack, for one nested Go call
 )
@@ -39,10 +40,13 @@ const (
 type Limits struct {
 	Steps int64 // about 5 ns each
 	Bytes int64 // of all values in use at the same time
+
+	// Strict counts all work and memory: see strict.go. Leave it out only to repeat a run that was made without it.
+	Strict bool
 }
 
 // DefaultLimits are about a second and 128 MB.
-var DefaultLimits = Limits{Steps: 200_000_000, Bytes: 128 << 20}
+var DefaultLimits = Limits{Steps: 200_000_000, Bytes: 128 << 20, Strict: true}
 
 // Resource is what a script can run out of.
 type Resource uint8

@@ -27,7 +27,7 @@ func load(t testing.TB, s *State, text string) Value {
 // TestLimits: scripts that run or allocate without end are ended, and no pcall prevents that.
 func TestLimits(t *testing.T) {
 	s := newTestState()
-	limits := Limits{Steps: 3_000_000, Bytes: 1 << 20}
+	limits := Limits{Steps: 3_000_000, Bytes: 1 << 20, Strict: true}
 	for _, c := range []struct {
 		text string
 		want Resource
@@ -72,7 +72,7 @@ func TestStepsAreExact(t *testing.T) {
 	}
 	steps, _ := s.Used()
 	for _, more := range []int64{-1, 0, 1} {
-		_, err := s.Run(f, Limits{Steps: steps + more, Bytes: DefaultLimits.Bytes})
+		_, err := s.Run(f, Limits{Steps: steps + more, Bytes: DefaultLimits.Bytes, Strict: true})
 		if (err != nil) != (more < 0) {
 			t.Errorf("%d steps of %d: %v", steps+more, steps, err)
 		}
@@ -151,7 +151,7 @@ func TestOnPause(t *testing.T) {
 	f := load(t, s, "local n = 0 for i = 1, ... do n = n + 1 end return n")
 	run := func(pause func() bool) (steps int64, err error) {
 		s.OnPause(pause)
-		_, err = s.Run(f, Limits{Steps: 3_000_000, Bytes: 1 << 20}, Int(1_000_000))
+		_, err = s.Run(f, Limits{Steps: 3_000_000, Bytes: 1 << 20, Strict: true}, Int(1_000_000))
 		steps, _ = s.Used()
 		return steps, err
 	}
@@ -160,14 +160,14 @@ func TestOnPause(t *testing.T) {
 		t.Fatal(err)
 	}
 	pauses := 0
-	if steps, err := run(func() bool { pauses++; return true }); err != nil || steps != plain || pauses != 4 {
+	if steps, err := run(func() bool { pauses++; return true }); err != nil || steps != plain || pauses != 5 {
 		t.Errorf("%d steps with %d pauses, and %v; want %d steps", steps, pauses, err, plain)
 	}
 	if steps, err := run(func() bool { return false }); err == nil || steps != 3_000_000 {
 		t.Errorf("%d steps, %v; want that it is ended", steps, err)
 	}
 	s.OnPause(func() bool { return true })
-	if _, err := s.Run(load(t, s, "while true do end"), Limits{Steps: 3_000_000, Bytes: 1 << 20}); err == nil {
+	if _, err := s.Run(load(t, s, "while true do end"), Limits{Steps: 3_000_000, Bytes: 1 << 20, Strict: true}); err == nil {
 		t.Error("an endless loop with pauses came to its end")
 	}
 }

@@ -22,7 +22,7 @@ func (s *State) AddMath() {
 		{"deg", ofOne(func(x float64) float64 { return x / perDegree })},
 		{"exp", slow(exact.Exp)},
 		{"floor", ofOne(math.Floor)},
-		{"fmod", ofTwo(math.Mod)},
+		{"fmod", mathFmod},
 		{"frexp", mathFrexp},
 		{"ldexp", mathLdexp},
 		{"log10", slow(exact.Log10)},
@@ -72,6 +72,17 @@ func ofTwo(f func(x, y float64) float64) Function {
 }
 
 const mathSteps = stepsPower
+
+// mathFmod charges for each bit of the quotient, since math.Mod subtracts once for each.
+func mathFmod(c *Call) {
+	const workOfBit = 3
+	c.Charge(mathSteps)
+	y, x := c.Number(2), c.Number(1)
+	_, high := math.Frexp(x)
+	_, low := math.Frexp(y)
+	c.Work(workOfBit * max(high-low, 0))
+	c.Return(Number(math.Mod(x, y)))
+}
 
 func mathFrexp(c *Call) {
 	fraction, exponent := math.Frexp(c.Number(1))

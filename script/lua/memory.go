@@ -1,9 +1,10 @@
 package lua
 
 const (
-	roomMin   = 16 << 20 // bytes that a run makes before values in use are first counted
-	stepsSeen = 2        // charged for each value that a count meets
-	shared    = 255      // the era of constants: they are not counted, and nobody may write to them
+	roomMin     = 16 << 20 // bytes that a run makes before values in use are first counted
+	stepsSeen   = 2        // charged for each value that a count meets
+	excessShare = 4        // by the strict rules, values in use pass the limit by at most this part of it before they are counted
+	shared      = 255      // the era of constants: they are not counted, and nobody may write to them
 )
 
 // count is called when room is used up by a request of some bytes. It adds up the memory of all reachable values, and ends the script if
@@ -13,7 +14,8 @@ func (s *State) count(request int64) {
 	if s.walk++; s.walk == 0 {
 		s.era = s.era%(shared-1) + 1
 	}
-	w := census{state: s, made: s.total() - request}
+	w := census{state: s, made: s.total() - request, bytes: s.keptBytes}
+	w.values(s.kept)
 	w.value(s.globals.value())
 	if s.texts != nil {
 		w.value(s.texts.value())
@@ -34,6 +36,14 @@ func (s *State) count(request int64) {
 	}
 	s.made += s.given - s.room
 	s.given = max(min(roomMin, s.limits.Bytes), w.bytes+request)
+	switch {
+	case !s.limits.Strict:
+	case s.passing:
+		s.given = 0 // the next request counts again, and sweeps
+	default:
+		s.sweep()
+		s.given = min(s.given, max(s.limits.Bytes-w.bytes-request, s.limits.Bytes/excessShare))
+	}
 	s.room = s.given
 }
 
@@ -63,6 +73,21 @@ func (w *census) value(v Value) {
 	v.p.era, v.p.walk = w.state.era, w.state.walk
 }
 
+// once counts the bytes of an object that is not a value, unless this count has met it before.
+func (w *census) once(h *header, bytes int) {
+	if s := w.state; s.limits.Strict && (h.walk != s.walk || h.era != s.era) {
+		h.era, h.walk = s.era, s.walk
+		w.bytes += int64(bytes)
+	}
+}
+
+// slots counts the memory of a list, without that of its values.
+func (w *census) slots(list []Value) {
+	if w.state.limits.Strict {
+		w.bytes += bytesSlot * int64(len(list))
+	}
+}
+
 func (w *census) values(all []Value) {
 	for _, v := range all {
 		w.value(v)
@@ -89,14 +114,19 @@ func (w *census) run() {
 			f := v.fn()
 			w.bytes += bytesClosure + bytesUpvalue*int64(len(f.upvalues)) + bytesSlot*int64(len(f.holds)) + int64(f.size)
 			w.values(f.holds)
+			if f.proto != nil && f.proto.loaded != nil {
+				w.once(&f.proto.loaded.header, f.proto.loaded.bytes)
+			}
 			for _, u := range f.upvalues {
 				w.value(u.v)
+				w.once(&u.header, bytesCell)
 			}
 		case KindThread:
 			t := v.thread()
 			w.bytes += bytesThread + int64(t.stack)
 			w.value(t.body)
 			w.values(t.transfer)
+			w.slots(t.transfer)
 			if t.status == suspended && t.top != nil { // the others are among the callers, which count visits
 				w.calls(t.top)
 			}
@@ -106,13 +136,18 @@ func (w *census) run() {
 
 // calls visits the registers and arguments of a call and of its callers.
 func (w *census) calls(c *Call) {
-	for ; c != nil; c = c.prev {
+	strict := w.state.limits.Strict
+	for top := c; c != nil; c = c.prev {
 		if c.fn == nil {
 			continue
 		}
 		w.value(Value{p: &c.fn.header})
 		if c.isLibrary() {
 			w.values(c.args)
+			if strict {
+				w.slots(c.args)
+				w.values(c.values())
+			}
 			if c.held >= 0 {
 				w.bytes += int64(c.held)
 			} else {
@@ -121,8 +156,13 @@ func (w *census) calls(c *Call) {
 			continue
 		}
 		p := c.fn.proto
-		for _, v := range c.regs[:p.sites[c.site].live] {
+		live := int(p.sites[c.site].live)
+		if strict && c != top {
+			live = c.handed()
+		}
+		for _, v := range c.regs[:live] {
 			if v.p != nil && v.p.kind == kindCell {
+				w.once(v.p, bytesCell)
 				v = v.cell().v
 			}
 			w.value(v)

@@ -65,6 +65,7 @@ func (s *State) metatable(v Value) *Table {
 // Index is v[key], with metamethods.
 func (s *State) Index(v, key Value) Value {
 	for range metaDepthMax {
+		s.Work(workOfHop)
 		var handler Value
 		if v.isTable() {
 			t := v.table()
@@ -89,6 +90,7 @@ func (s *State) Index(v, key Value) Value {
 // SetIndex is v[key] = value, with metamethods. It raises an error for read-only tables.
 func (s *State) SetIndex(v, key, value Value) {
 	for range metaDepthMax {
+		s.Work(workOfHop)
 		var handler Value
 		if v.isTable() {
 			t := v.table()
@@ -138,12 +140,14 @@ func (s *State) ToString(v Value) Value {
 	case KindString:
 		return v
 	case KindNumber:
+		s.Work(FormatSteps(v.float()))
 		return s.NewString(FormatNumber(v.float()))
 	case KindNil:
 		return s.NewString("nil")
 	case KindBoolean:
 		return s.NewString(fmt.Sprint(v.n != 0))
 	}
+	s.Work(workOfFloat)
 	return s.NewString(s.address(v))
 }
 

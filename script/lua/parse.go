@@ -1,6 +1,9 @@
 package lua
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // parser makes the syntax tree.
 type parser struct {
@@ -11,9 +14,9 @@ type parser struct {
 }
 
 // parse reads a whole text. It panics with a *SyntaxError if the text is wrong.
-func parse(chunk, text string) *body {
+func parse(u *unit, text string) *body {
 	main := &body{variadic: true}
-	p := &parser{lexer: lexer{chunk: chunk, text: text, line: 1, last: 1}, constants: map[string]Value{}}
+	p := &parser{lexer: lexer{unit: u, chunk: shownSource(u.source), text: text, line: 1, last: 1}, constants: map[string]Value{}}
 	p.scope = &scope{body: main}
 	if len(text) > 0 && text[0] == '#' { // a first line for the shell, as in program files
 		for p.at < len(text) && text[p.at] != '\n' {
@@ -33,6 +36,9 @@ func (p *parser) constant(s string) Value {
 	v, ok := p.constants[s]
 	if !ok {
 		v = String(s)
+		if p.loaded != nil { // the string may outlive the code, and must count then
+			v.p.era, v.str().text = 0, strings.Clone(s)
+		}
 		p.constants[s] = v
 	}
 	return v

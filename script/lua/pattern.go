@@ -73,10 +73,31 @@ func (s *byteSet) addClass(class byte) {
 		s.add(class)
 		return
 	}
-	for c := range 256 {
-		if inClass(byte(c), class|0x20) == (class&0x20 != 0) {
-			s.add(byte(c))
+	for i, bits := range classSets[class|0x20-'a'] {
+		if class&0x20 == 0 { // a capital letter stands for all other bytes
+			bits = ^bits
 		}
+		s[i] |= bits
+	}
+}
+
+// classSets has the bytes of each class, by its letter.
+var classSets = func() (sets [26]byteSet) {
+	for i := range sets {
+		for c := range 256 {
+			if inClass(byte(c), byte('a'+i)) {
+				sets[i].add(byte(c))
+			}
+		}
+	}
+	return sets
+}()
+
+// addRange adds the bytes from first to last, a word at a time.
+func (s *byteSet) addRange(first, last int) {
+	for ; first <= last; first = first | 63 + 1 {
+		n := min(last, first|63) - first + 1
+		s[first>>6] |= (1<<n - 1) << (first & 63)
 	}
 }
 
@@ -115,9 +136,30 @@ const (
 	patternKeptMax = 256
 )
 
+// What a pattern costs by the strict rules, whether it was kept or not.
+const (
+	workOfPattern  = 20
+	workOfItem     = 5  // for each byte
+	workOfLongItem = 20 // for each byte of a pattern that is too long to be kept
+	bytesOfItem    = 80
+)
+
+// patternBytes returns the memory that a pattern counts for.
+func (s *State) patternBytes(text string) int {
+	if !s.limits.Strict || len(text) <= patternKeptMax {
+		return 0
+	}
+	return len(text) * bytesOfItem
+}
+
 // pattern compiles a pattern, or returns the one from before.
 func (s *State) pattern(text string) *pattern {
 	s.Charge(len(text) / bytesAStep)
+	s.Work(workOfPattern + len(text)*workOfItem)
+	if bytes := s.patternBytes(text); bytes > 0 {
+		s.Grow(bytes)
+		s.Charge(len(text) * workOfLongItem)
+	}
 	if p := s.patterns[text]; p != nil {
 		return p
 	}
@@ -137,7 +179,7 @@ func compilePattern(text string) *pattern {
 	if i := strings.IndexByte(text, 0); i >= 0 {
 		text = text[:i]
 	}
-	p := &pattern{}
+	p := &pattern{items: make([]patternItem, 0, min(len(text), patternKeptMax))}
 	repeated := 0
 	for at := 0; at < len(text); {
 		var it patternItem
@@ -261,9 +303,7 @@ func setItem(text string, at int) (patternItem, int) {
 			set.addClass(text[at])
 		case at+2 < end && text[at+1] == '-':
 			at += 2
-			for b := int(c); b <= int(text[at]); b++ {
-				set.add(byte(b))
-			}
+			set.addRange(int(c), int(text[at]))
 		default:
 			set.add(c)
 		}

@@ -30,7 +30,7 @@ func (s *State) begin(limits Limits) {
 	s.limits, s.rest = limits, limits.Steps
 	s.portion()
 	s.given = min(roomMin, limits.Bytes)
-	s.room, s.made = s.given, 0
+	s.room, s.made, s.passing = s.given, 0, false
 	s.serial = firstSerial
 	s.thread, s.top, s.levels = s.main, s.root, 0
 	s.main.status = running
@@ -41,7 +41,11 @@ func (s *State) end() {
 	s.endThreads()
 	s.used.steps, s.used.bytes = s.limits.Steps-max(s.steps+s.rest, 0), s.made+s.given-s.room
 	s.idle()
-	if s.used.bytes < keptBytesMax {
+	if len(s.kept) > 0 {
+		clear(s.kept)
+		s.kept, s.keptBytes = s.kept[:0], 0
+	}
+	if s.used.bytes < keptBytesMax && len(s.main.parts) <= 1 {
 		return
 	}
 	results := s.root.next // the results may lie there
@@ -50,7 +54,7 @@ func (s *State) end() {
 	}
 	kept := append([]Value(nil), results.values()...)
 	clear(s.root.stretch)
-	s.root.next = nil
+	s.root.next, s.main.top, s.main.parts = nil, nil, nil
 	n := &Call{State: s, prev: s.root, depth: 1}
 	n.give(kept)
 	s.root.next = n

@@ -34,6 +34,7 @@ func (p *parser) limit(max int, what string) {
 
 // resolve returns the variable that a name refers to.
 func (p *parser) resolve(name string) expression {
+	p.meter(p.scope.searchSteps(name), 0)
 	if l := p.scope.find(name); l != nil {
 		return &localRef{l}
 	}
@@ -71,6 +72,7 @@ func (p *parser) capture(s *scope, name string) int {
 	if len(s.body.upvalues) >= upvaluesMax {
 		p.limit(upvaluesMax, "upvalues")
 	}
+	p.meter(stepsOfCapture, bytesOfCapture)
 	s.body.upvalues = append(s.body.upvalues, c)
 	return len(s.body.upvalues) - 1
 }

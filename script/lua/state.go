@@ -19,6 +19,10 @@ type State struct {
 	used   struct{ steps, bytes int64 } // by the last run
 	serial uint32                       // number of the last object that was made
 
+	kept      []Value // see Keep
+	keptBytes int64
+	passing   bool // values are on their way in registers that do not count as in use, so the stack must not be swept
+
 	root    *Call // of the main thread
 	top     *Call // the running call; scripts' functions set it before they may fail or allocate
 	highest int   // height up to which calls need not call rise
@@ -90,6 +94,13 @@ func (s *State) NewString(text string) Value {
 
 // NewBytes makes a string from b and charges for it. Nobody may change b afterwards.
 func (s *State) NewBytes(b []byte) Value { return s.NewString(textOf(b)) }
+
+// NewCopy charges for a string, and then makes it from a copy of b.
+func (s *State) NewCopy(b []byte) Value {
+	s.Charge(stepsNewString + len(b)/bytesPerStep)
+	s.Grow(bytesString + len(b))
+	return newString(string(b))
+}
 
 // NewTable makes a table with room for a number of elements and of other keys, and charges for it. The room affects the order of pairs. So
 // libraries ask for as much as those of Redis do, which is mostly none.

@@ -113,6 +113,10 @@ func stringByte(c *Call) {
 		c.Return(Int(int(s[from-1])))
 		return
 	}
+	if n := to - from; n > valuesFree {
+		c.Work(n)
+		c.Take(n * bytesSlot)
+	}
 	for i := from; i <= to; i++ {
 		c.Charge(1)
 		c.Push(Int(int(s[i-1])))

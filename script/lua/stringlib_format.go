@@ -24,6 +24,7 @@ func stringFormat(c *Call) {
 		}
 		b.Add(format[:i])
 		if format = format[i+1:]; strings.HasPrefix(format, "%") {
+			c.Work(workOfEscape)
 			b.AddByte('%')
 			format = format[1:]
 			continue
@@ -110,6 +111,7 @@ func (c *Call) convert(b *Buffer, l layout, verb string, arg int) {
 		case "o", "u", "x", "X":
 			b.Bytes = l.integer(b.Bytes, ToUnsigned(f), false, verb[0])
 		default:
+			c.Work(l.steps(f, verb[0]))
 			b.Bytes = l.float(b.Bytes, f, verb[0])
 		}
 	case "q":
@@ -120,12 +122,22 @@ func (c *Call) convert(b *Buffer, l layout, verb string, arg int) {
 			b.Add(s)
 			return
 		}
+		c.Work(len(s) / bytesPerStep)
 		s, _, _ = strings.Cut(s, "\x00")
 		b.Room(len(s) + l.width)
 		b.Bytes = l.text(b.Bytes, s)
 	default:
 		c.Errorf("invalid option '%%%s' to 'format'", verb)
 	}
+}
+
+// steps returns the cost of writing a number with a fraction in this layout.
+func (l layout) steps(f float64, verb byte) int {
+	const quickMax = 17 // the highest precision that needs no long arithmetic
+	if verb == 'f' || l.precision > quickMax || l.alternative {
+		return exactSteps(f, max(l.precision, 0))
+	}
+	return workOfFloat
 }
 
 // room returns the largest number of bytes that a number can take in this layout.
@@ -140,6 +152,7 @@ func (l layout) room(f float64) int {
 // quote adds a text between quotes.
 func (c *Call) quote(b *Buffer, s string) {
 	c.Charge(len(s) / bytesAStep)
+	c.Work(len(s))
 	b.AddByte('"')
 	for i := range len(s) {
 		switch s[i] {

@@ -17,7 +17,7 @@ func (c *Call) find(places bool) {
 		start, _, _ := strings.Cut(pattern, "\x00") // Lua looks for special bytes up to the first zero byte
 		if c.Arg(4).Truth() || !strings.ContainsAny(start, special) {
 			c.Charge((len(text) - from + len(pattern)) / bytesAStep)
-			if i := strings.Index(text[from:], pattern); i >= 0 {
+			if i := c.search(text[from:], pattern); i >= 0 {
 				c.Return(Int(from+i+1), Int(from+i+len(pattern)))
 				return
 			}
@@ -41,6 +41,28 @@ func (c *Call) find(places bool) {
 		}
 	}
 	c.Return(Nil)
+}
+
+// search is strings.Index. That function may compare most of a long part at many places, so search does the comparing, and charges for it.
+func (c *Call) search(text, part string) int {
+	const head = 32
+	if !c.limits.Strict || len(part) <= head {
+		return strings.Index(text, part)
+	}
+	for at := 0; at+len(part) <= len(text); at++ {
+		i := strings.Index(text[at:len(text)-len(part)+head], part[:head])
+		if i < 0 {
+			break
+		}
+		at += i
+		for n := head; text[at:at+n] == part[:n]; n = min(2*n, len(part)) {
+			if n == len(part) {
+				return at
+			}
+			c.Charge(workOfProbe + 2*n/comparedPerStep)
+		}
+	}
+	return -1
 }
 
 // stringGmatch returns a function that returns the captures of the next match. A ^ has no special meaning here.
@@ -73,8 +95,11 @@ func stringGsub(c *Call) {
 	pattern, anchored := strings.CutPrefix(pattern, "^")
 	m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
 	b := c.NewBuffer()
+	b.beside = c.patternBytes(pattern)
+	c.Hold(b.beside)
 	count, at := 0, 0
 	for count < most {
+		c.Work(workOfReplace)
 		end := m.matchAt(at)
 		if end >= 0 {
 			count++
@@ -103,15 +128,11 @@ func (m *matcher) replace(b *Buffer, with Value, start, end int) {
 	case KindTable:
 		v = m.Index(with, m.capture(0, start, end))
 	case KindFunction:
-		captures := make([]Value, max(len(m.captures), 1))
-		for i := range captures {
-			captures[i] = m.capture(i, start, end)
-		}
-		if results := m.Invoke(with, captures...); len(results) > 0 {
-			v = results[0]
-		}
+		m.pushCaptures(start, end, true) // as results, where the count of memory finds them
+		v = m.invoke1(with, m.values()...)
+		m.Return()
 	default:
-		text, _ := ToText(with)
+		text, _ := m.ToText(with)
 		m.fill(b, text, start, end)
 		return
 	}
@@ -119,7 +140,7 @@ func (m *matcher) replace(b *Buffer, with Value, start, end int) {
 		b.Add(m.text[start:end])
 		return
 	}
-	text, ok := ToText(v)
+	text, ok := m.ToText(v)
 	if !ok {
 		m.Errorf("invalid replacement value (a %s)", v.Kind())
 	}
@@ -134,6 +155,7 @@ func (m *matcher) fill(b *Buffer, text string, start, end int) {
 			b.Add(text)
 			return
 		}
+		m.Work(workOfEscape)
 		b.Add(text[:i])
 		if i+1 == len(text) { // Lua appends the zero byte behind the text
 			b.AddByte(0)
@@ -143,7 +165,7 @@ func (m *matcher) fill(b *Buffer, text string, start, end int) {
 		case c == '0':
 			b.Add(m.text[start:end])
 		case c > '0' && c <= '9':
-			capture, _ := ToText(m.capture(int(c-'1'), start, end))
+			capture, _ := m.ToText(m.capture(int(c-'1'), start, end))
 			b.Add(capture)
 		default:
 			b.AddByte(c)

@@ -98,6 +98,7 @@ func (t *Table) GetText(key string) Value {
 		if n.next == 0 {
 			return Nil
 		}
+		t.work(1)
 	}
 }
 
@@ -129,6 +130,9 @@ func (t *Table) lookup(key *str) *Value {
 	if key.hash == 0 {
 		t.charge(len(key.text) / hashedPerStep)
 	}
+	if len(key.text) > comparedFree {
+		t.compares(key)
+	}
 	i := key.sum() & uint32(len(t.nodes)-1)
 	for passed := 0; ; passed++ {
 		n := &t.nodes[i]
@@ -148,6 +152,28 @@ func (t *Table) lookup(key *str) *Value {
 func (t *Table) charge(steps int) {
 	if t.owner != nil {
 		t.owner.Charge(steps)
+	}
+}
+
+// work is charge by the strict rules.
+func (t *Table) work(steps int) {
+	if t.owner != nil {
+		t.owner.Work(steps)
+	}
+}
+
+// compares charges for the keys that a look-up of a long string has to read: other strings with its length and hash.
+func (t *Table) compares(key *str) {
+	for n := t.home(key.value()); n.key.p != &key.header; n = n.after(t) {
+		steps := 1
+		if n.key.isString() {
+			if o := n.key.str(); len(o.text) == len(key.text) && (o.hash == key.hash || o.hash == 0 || key.hash == 0) {
+				steps += len(key.text) / comparedPerStep
+			}
+		}
+		if t.work(steps); n.next == 0 {
+			return
+		}
 	}
 }
 
@@ -176,6 +202,10 @@ func (t *Table) SetText(key string, value Value) { *t.slot(String(key)) = value 
 // Append adds a value as the element after the last one.
 func (t *Table) Append(value Value) { t.SetInt(t.Len()+1, value) }
 
+// Place returns where the value of a key is, and adds the key if it is new. The place is valid until the table gets another key. The key
+// must not be the name of a metamethod.
+func (t *Table) Place(key Value) *Value { return t.slot(key) }
+
 // slot returns the place of a key's value, and adds the key if it is new. The place is valid until the next new key.
 func (t *Table) slot(key Value) *Value {
 	t.lacks = 0
@@ -199,8 +229,12 @@ func (t *Table) find(key Value) *node {
 	if key.isString() && key.str().hash == 0 {
 		t.charge(len(key.str().text) / hashedPerStep)
 	}
+	if key.isString() && len(key.str().text) > comparedFree {
+		t.compares(key.str())
+	}
 	n := t.home(key)
 	for passed := 0; ; passed++ {
+		t.work(workOfProbe)
 		if RawEqual(n.key, key) {
 			t.passed(passed)
 			return n
@@ -259,6 +293,9 @@ func (t *Table) insert(key Value) *Value {
 	free := t.freeNode()
 	if free == nil {
 		return t.grow(key)
+	}
+	if home.key.isString() && home.key.str().hash == 0 { // such a hash is computed each time
+		t.work(len(home.key.str().text) / hashedPerStep)
 	}
 	if owner := t.home(home.key); owner != home {
 		// The key in this node has another home. It moves to the free node, and its chain is linked to that.
@@ -325,6 +362,9 @@ func (t *Table) grow(key Value) *Value {
 		if counts[i] > 0 && below > 1<<i/2 {
 			size, inArray = 1<<i, below
 		}
+	}
+	if size <= len(t.array) { // otherwise the new elements have paid for the count
+		t.work(len(t.array) / valuesPerStep)
 	}
 	t.resize(size, all-inArray)
 	return t.slot(key)

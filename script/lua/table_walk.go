@@ -2,6 +2,7 @@ package lua
 
 import (
 	"math"
+	"math/bits"
 	"unsafe"
 )
 
@@ -13,6 +14,7 @@ func (t *Table) indexOf(n *node) int {
 func (t *Table) Len() int {
 	n := len(t.array)
 	if n > 0 && t.array[n-1].IsNil() {
+		t.work(bits.Len(uint(n)) / 2)
 		low := 0 // 0 or a key with a value, while n has none
 		for n-low > 1 {
 			if m := (low + n) / 2; t.array[m-1].IsNil() {
@@ -32,6 +34,7 @@ func (t *Table) Len() int {
 		if high > math.MaxInt32 { // possible only for a table that was built for it; then search from the start
 			for low = 1; !t.GetInt(low).IsNil(); low++ {
 			}
+			t.work(low)
 			return low - 1
 		}
 	}
@@ -53,6 +56,7 @@ func (t *Table) Next(key Value) (next, value Value, ok bool) {
 	if !ok {
 		return Nil, Nil, false
 	}
+	t.work(workOfHop)
 	next, value, _ = t.from(at)
 	return next, value, true
 }
@@ -71,8 +75,20 @@ func (t *Table) position(key Value) (int, bool) {
 	return 0, false
 }
 
-// from returns the first key with a value from a position on, and the position behind it.
+// from returns the first key with a value from a position on, and the position behind it. It charges for the empty places before the key.
 func (t *Table) from(at int) (key, value Value, behind int) {
+	key, value, behind = t.seek(at)
+	end := behind
+	if key.IsNil() {
+		end = len(t.array) + len(t.nodes)
+	}
+	if end-at >= gapsPerStep {
+		t.work((end - at) / gapsPerStep)
+	}
+	return key, value, behind
+}
+
+func (t *Table) seek(at int) (key, value Value, behind int) {
 	for ; at < len(t.array); at++ {
 		if v := t.array[at]; !v.IsNil() {
 			return Int(at + 1), v, at + 1

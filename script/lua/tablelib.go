@@ -36,10 +36,12 @@ func tableConcat(c *Call) {
 	b := c.NewBuffer()
 	for i := from; i <= to; i++ {
 		c.Charge(1)
+		c.Work(1)
 		switch v := t.GetInt(i); {
 		case v.isString():
 			b.Add(v.str().text)
 		case v.isNumber():
+			c.Work(FormatSteps(v.float()))
 			b.Room(numberLen)
 			b.Bytes = FormatFloat(b.Bytes, v.float(), digitsShown)
 		default:
@@ -66,10 +68,12 @@ func tableForeach(c *Call) {
 		if next.IsNil() {
 			return
 		}
+		c.Return(next, value) // for the count of memory: f may remove them from the table
 		if results := c.Invoke(f, next, value); len(results) > 0 && !results[0].IsNil() {
 			c.Return(results[0])
 			return
 		}
+		c.Return()
 		key = next
 	}
 }

@@ -20,15 +20,18 @@ func tableSort(c *Call) {
 		c.changeable(t)
 	}
 	s.sort(1, n)
+	c.Return()
 }
 
 func (s *sorter) before(a, b Value) bool {
 	s.Charge(1)
+	s.Work(2)
 	if s.less.IsNil() {
 		return s.Less(a, b)
 	}
 	s.Charge(invokeSteps)
 	s.pair = [2]Value{a, b}
+	s.give(s.pair[:]) // for the count of memory: the function may remove them from the table
 	return s.invoke1(s.less, s.pair[:]...).Truth()
 }
 

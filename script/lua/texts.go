@@ -88,7 +88,7 @@ func (s *State) appended(texts [][]byte, gaps bool) Value {
 		if text == nil && gaps {
 			t.SetInt(i+1, False)
 		} else {
-			t.SetInt(i+1, s.NewString(string(text)))
+			t.SetInt(i+1, s.NewCopy(text))
 		}
 	}
 	return t.Value()

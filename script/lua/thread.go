@@ -15,6 +15,7 @@ type thread struct {
 	stack    int     // bytes of its stack beyond bytesThread
 	transfer []Value // arguments of resume or yield that are being handed over
 	resumer  *thread
+	parts    [][]Value // of its stack, behind the first one; by the strict rules
 	next     func() (struct{}, bool)
 	stop     func()
 	yield    func(struct{}) bool
@@ -51,6 +52,10 @@ func (s *State) newThread(body Value) *thread {
 // resume runs a suspended thread until it yields or ends, and returns the values that it hands over. It returns an error that the thread
 // did not catch.
 func (s *State) resume(t *thread, args []Value) ([]Value, *Error) {
+	s.Work(workOfSwitch + 2*len(args))
+	if t.next == nil {
+		s.Work(workOfThread + len(s.threads)/gapsPerStep) // forget searches the list
+	}
 	from := s.thread
 	from.top, from.status, from.highest = s.top, normal, s.highest
 	t.transfer = append([]Value(nil), args...)
@@ -68,6 +73,10 @@ func (s *State) resume(t *thread, args []Value) ([]Value, *Error) {
 	s.highest = from.highest
 	s.thread, s.top, s.levels = from, from.top, levels
 	from.status = running
+	height := t.top.height
+	if t.status == dead {
+		t.top, t.parts = nil, nil
+	}
 	if s.raised == nil {
 		return t.transfer, nil
 	}
@@ -76,6 +85,7 @@ func (s *State) resume(t *thread, args []Value) ([]Value, *Error) {
 		panic(s.raised) // a passed limit ends the script, and not only the thread
 	}
 	s.raised = nil
+	s.Work(height * workOfUnwind)
 	return nil, err
 }
 

@@ -68,6 +68,7 @@ type (
 		upvalues []capture
 		block    *block
 		endLine  int
+		compiled *proto // set by the compiler, which may meet an expression twice
 	}
 )
 

@@ -1,0 +1,29 @@
+package keyspace
+
+// A script pays steps for the bytes that its commands write. They are read from the request's allowance, which every kind of change takes
+// its bytes from.
+const (
+	writtenFree    = 2 << 10 // bytes of the allowance that stepsOfChange pays for
+	writtenPerStep = 4
+	messageBytes   = 100 // of a message, in addition to its channel and text
+)
+
+// Room returns how many bytes the request may still make.
+func (tx *Tx) Room() int64 { return tx.allowance.Left() }
+
+// Written returns the steps for the long values that were written since a mark. room is what Room returned then.
+func (tx *Tx) Written(since *Mark, room int64) Work {
+	made := room - tx.Room()
+	if made <= writtenFree || !tx.Since(SemanticsOfScriptCosts) {
+		return 0
+	}
+	changes := int64(len(tx.mv.Changes()) - since.changes)
+	return Work(max(made-changes*writtenFree, 0) / writtenPerStep)
+}
+
+// HoldMessage counts a message that a script publishes against the allowance, since it stays in memory until the request ends.
+func (tx *Tx) HoldMessage(channel, text []byte) {
+	if tx.Since(SemanticsOfScriptCosts) {
+		tx.allowance.Take(messageBytes + 2*(len(channel)+len(text)))
+	}
+}

@@ -1,0 +1,140 @@
+package lua
+
+import (
+	"math"
+	"strings"
+)
+
+// There are two sets of rules for counting. The basic rules are those of Charge and Grow. They miss work and memory that a script can
+// multiply at will, and exist so that a recorded run ends at the same place when it is repeated. The strict rules add Work and Take.
+
+// Steps that the strict rules add.
+const (
+	workOfHop     = 3   // a table on the way of __index or __newindex
+	workOfProbe   = 2   // a look-up among the nodes of a table
+	workOfInvoke  = 8   // a call from a library or of a metamethod
+	workOfLibrary = 2   // a call of a library function
+	workOfStretch = 30  // a call that goes on in the next part of the stack
+	workOfError   = 200 // raising an error
+	workOfUnwind  = 10  // each nested Go call that an error ends
+	workOfThread  = 800 // starting a coroutine
+	workOfSwitch  = 40  // going into a coroutine and back
+	workOfEscape  = 3   // a % in a format or in a replacement
+	workOfReplace = 5   // a position that gsub tries
+	workOfInteger = 8   // writing an integer
+	workOfFloat   = 40  // writing or reading another number of up to 18 digits
+
+	gapsPerStep   = 4  // empty places that a walk over a table passes
+	valuesPerStep = 2  // values that are copied
+	valuesFree    = 16 // results that take no memory worth counting
+)
+
+// The weight of code is the number of its nodes on the longest way through it, without the bodies of its loops.
+const (
+	weightPerStep  = 2
+	weightOfLookup = 1  // in addition to its node
+	weightOfCell   = 12 // a captured local is allocated
+	nilsPerWeight  = 4  // registers that are cleared
+)
+
+// price is what a call or a round of a loop costs, by the basic and by the strict rules.
+type price struct{ basic, strict int64 }
+
+func (s *State) stepsOf(p price) int64 {
+	if s.limits.Strict {
+		return p.strict
+	}
+	return p.basic
+}
+
+// Strict reports whether the run counts by the strict rules.
+func (s *State) Strict() bool { return s.limits.Strict }
+
+// Work is Charge by the strict rules, and does nothing otherwise.
+func (s *State) Work(steps int) {
+	if s.limits.Strict {
+		s.Charge(steps)
+	}
+}
+
+// Take is Grow by the strict rules, and does nothing otherwise.
+func (s *State) Take(bytes int) {
+	if s.limits.Strict {
+		s.Grow(bytes)
+	}
+}
+
+// Keep counts a value, and a number of bytes, as in use until the run ends. It is for what the program stores outside of the state.
+func (s *State) Keep(v Value, bytes int) {
+	if s.limits.Strict {
+		s.Grow(bytes)
+		s.kept, s.keptBytes = append(s.kept, v), s.keptBytes+int64(bytes)
+	}
+}
+
+// Exhaust ends the script for want of memory. It does not return.
+func (s *State) Exhaust() { s.stop(Bytes) }
+
+// giveOut returns the values in c.out, and charges for that buffer.
+func (c *Call) giveOut() {
+	c.give(c.out)
+	if n := len(c.out); n > valuesFree {
+		c.Work(n)
+		c.Take(n * bytesSlot)
+	}
+}
+
+// ToNumber is the function ToNumber with a charge for reading a string.
+func (s *State) ToNumber(v Value) (f float64, ok bool) {
+	if !v.isString() {
+		return v.float(), v.isNumber()
+	}
+	text := v.str().text
+	f, ok = ParseNumber(text)
+	if s.limits.Strict {
+		s.Charge(ScanSteps(text, f))
+	}
+	return f, ok
+}
+
+// ToText is the function ToText with a charge for writing a number.
+func (s *State) ToText(v Value) (text string, ok bool) {
+	if v.isNumber() {
+		s.Work(FormatSteps(v.float()))
+	}
+	return ToText(v)
+}
+
+// FormatSteps returns the cost of writing a number with up to 18 digits.
+func FormatSteps(f float64) int {
+	if math.Abs(f) < 1e14 && float64(int64(f)) == f {
+		return workOfInteger
+	}
+	return workOfFloat
+}
+
+// ScanSteps returns the cost of reading the number f from a text. Long numbers, and those near the ends of the range, need long arithmetic.
+func ScanSteps(text string, f float64) int {
+	const (
+		shortMax  = 15  // bytes
+		digitsMax = 800 // that strconv looks at
+	)
+	steps := workOfInteger + 2*len(text)
+	switch size := math.Abs(f); {
+	case size > 1e300 || size < 1e-300:
+		if strings.ContainsAny(text, "123456789") && strings.Trim(text[:1], "+-.0123456789"+blanks) == "" { // neither 0 nor a word
+			steps += exactSteps(math.SmallestNonzeroFloat64, min(len(text), digitsMax))
+		}
+	case len(text) > shortMax:
+		steps += exactSteps(f, min(len(text), digitsMax))
+	}
+	return steps
+}
+
+// exactSteps returns the cost of converting between a number and so many decimal digits by long arithmetic, which takes the square of the
+// exponent.
+func exactSteps(f float64, digits int) int {
+	_, e := math.Frexp(f)
+	e = max(e, -e)
+	return 2*workOfFloat + digits + e*(e+3*digits)/200
+}
