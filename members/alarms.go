@@ -67,6 +67,7 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 	}
 	own, members := g.replica.ID(), g.Members()
 	list = append(list, of(own, g.Faults())...)
+	list = append(list, of(own, g.apart(members))...)
 	list = append(list, g.strangers(members)...)
 	for _, m := range members {
 		if m.Node != own {

@@ -1,6 +1,10 @@
 package members
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/redoubt-db/redoubt/members/alarm"
+)
 
 // A member whose disk was lost may be started again by the command that once formed the cluster. It then forms another one:
 //
@@ -61,4 +65,21 @@ func (g *Group) expected(address string) uint64 {
 		}
 	}
 	return 0
+}
+
+// apart returns an alarm if this node is a cluster of one, and its initial-cluster names a node of another cluster. That happens when the directive is added after a first start,
+// such as the one that installing the package makes.
+func (g *Group) apart(members []Member) []alarm.Alarm {
+	if len(members) != 1 {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, contact := range addressList(g.Conf.String("initial-cluster")) {
+		if g.failed[contact] == errForeign {
+			return []alarm.Alarm{{Name: Foreign, Reason: "this node is a cluster of one, and " + contact + " of its initial-cluster belongs to another: " +
+				"keep the directory of the node whose data count, and start the others with empty directories"}}
+		}
+	}
+	return nil
 }

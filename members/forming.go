@@ -19,7 +19,7 @@ import (
 // is waiting for that. So a node that lost its disk joins the cluster of the others, and can never form a second one beside it.
 func (g *Group) formTogether(o *Origin, all []string) error {
 	if !slices.ContainsFunc(all, g.mayBeThis) {
-		return fmt.Errorf("initial-cluster does not name this node, which others reach at %s", g.Own.Client)
+		return g.joinLate(o, all)
 	}
 	var says atomic.Pointer[Hello]
 	says.Store(&Hello{State: stateForming, You: youUnknown, Run: g.Run})
@@ -63,6 +63,20 @@ func (g *Group) formTogether(o *Origin, all []string) error {
 		}
 		time.Sleep(joinRetry)
 	}
+}
+
+// joinLate is --initial-cluster on a node that the list does not name, such as a further pod with the arguments of the first ones. It joins their cluster if that runs.
+func (g *Group) joinLate(o *Origin, all []string) error {
+	for _, contact := range all {
+		h, err := g.askHello("", contact)
+		if err == nil && h.KnowsCluster() {
+			return g.adoptCluster(o, h)
+		}
+		if isFinal(err) {
+			return fmt.Errorf("cannot join: %w", err)
+		}
+	}
+	return fmt.Errorf("initial-cluster does not name this node, which others reach at %s, and no node that it names has a cluster to join", g.Own.Client)
 }
 
 // mayBeThis tells whether an address may be this node's, by its port. The node that answers there shows whether its host is this one.

@@ -74,6 +74,9 @@ func (g *Group) find() (Origin, error) {
 		}
 		return o, g.sameCluster(o.Cluster, join)
 	}
+	if err := g.checkReach(o.Contacts); err != nil {
+		return o, err
+	}
 	switch {
 	case len(join) > 0 && len(o.Contacts) == 0:
 		return o, fmt.Errorf("join names this node itself, which others reach at %s: name a member of the cluster", g.Own.Client)

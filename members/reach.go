@@ -1,0 +1,39 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+)
+
+// Raft's port asks for no password, so it is on the loopback until raft-bind opens it. Nodes on several machines that lack the directive find each other by their client ports
+// all the same. One would form the cluster and acknowledge writes alone, while the others try to join for ever.
+
+// checkReach refuses the first start of a node that its contacts could not reach. An operator who names an address may have a tunnel or a proxy, and is trusted.
+func (g *Group) checkReach(contacts []string) error {
+	if len(contacts) == 0 || g.Conf.String("raft-bind") != "" || g.Conf.String("cluster-announce-ip") != "" {
+		return nil
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil // any contact may be on this machine
+	}
+	ctx, cancel := context.WithTimeout(g.life, dialMax)
+	defer cancel()
+	for _, contact := range contacts {
+		host, _, _ := net.SplitHostPort(contact)
+		ips, err := net.DefaultResolver.LookupIP(ctx, "ip", host)
+		if err == nil && !slices.ContainsFunc(ips, func(ip net.IP) bool { return isOwnIP(ip, own) }) {
+			return fmt.Errorf("%s is on another machine, and cannot reach this node's Raft port at %s: set raft-bind to an address of this machine, on each member", contact, g.Own.Raft)
+		}
+	}
+	return nil
+}
+
+func isOwnIP(ip net.IP, own []net.Addr) bool {
+	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(own, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(ip)
+	})
+}
