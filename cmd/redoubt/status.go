@@ -52,6 +52,9 @@ func runStatus(args []string) error {
 		return err
 	}
 	group, err := status.Ask(remote)
+	if errors.Is(err, status.ErrJoining) {
+		return fmt.Errorf("status: %w", err)
+	}
 	if err != nil {
 		return fmt.Errorf("status: %w; --from names a node that runs, REDISCLI_AUTH its password", err)
 	}

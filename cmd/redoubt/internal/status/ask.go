@@ -2,6 +2,7 @@
 package status
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ type Group struct {
 
 // Member is one node of a group. The first fields are known from the node that was asked; the others are empty where the member gave no answer.
 type Member struct {
+	ID      string
 	Name    string // its id where it has no name
 	Role    string // voter or learner
 	Leads   bool
@@ -41,8 +43,14 @@ type Member struct {
 	Disk    int64 // bytes
 }
 
-// Alarm is an alarm that a member has raised.
-type Alarm struct{ Name, Node string }
+// Alarm is an alarm that is raised. Node is the member that it is about, by its name in the table.
+type Alarm struct{ Name, Node, Reason string }
+
+// ErrJoining is returned if the node that was asked belongs to no group yet.
+var ErrJoining = errors.New("the node is still joining its group, and knows no members yet: its log says what it waits for")
+
+// errReplaced is the state of a member whose directory was emptied. The new node at its address has no vote.
+var errReplaced = errors.New("another node answers at its address")
 
 // Ask asks one node for the members of its group, and then each member how it is. A member that does not answer is no error.
 func Ask(from client.Remote) (*Group, error) {
@@ -71,6 +79,9 @@ func Ask(from client.Remote) (*Group, error) {
 // ask fills in what one node knows of its group.
 func (g *Group) ask(c *client.Conn) error {
 	info, err := c.Do(answerMax, "RAFT", "INFO")
+	if refusal := client.Refusal(""); errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") {
+		return ErrJoining
+	}
 	if err != nil {
 		return err
 	}
@@ -86,21 +97,22 @@ func (g *Group) ask(c *client.Conn) error {
 	}
 	for _, r := range members.List {
 		f := r.Pairs()
-		m := Member{Name: f["name"], Role: f["role"], Leads: f["leader"] == "1", Address: f["client"], Heard: f["heard-ms"] != "-1",
+		m := Member{ID: f["node"], Name: cmp.Or(f["name"], f["node"]), Role: f["role"], Leads: f["leader"] == "1", Address: f["client"], Heard: f["heard-ms"] != "-1",
 			Applied: client.Number(f["applied"]), Sync: time.Duration(client.Number(f["disk-us"])) * time.Microsecond}
-		if m.Name == "" {
-			m.Name = f["node"]
-		}
 		g.Members = append(g.Members, m)
 	}
 	if len(g.Members) == 0 {
-		return errors.New("the node names no members: it is not a node of Redoubt, or a much older one")
+		return ErrJoining
 	}
 	slices.SortFunc(g.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	alarms, err := c.Do(answerMax, "RAFT", "ALARM", "LIST")
 	for _, r := range alarms.List {
 		f := r.Pairs()
-		g.Alarms = append(g.Alarms, Alarm{f["alarm"], f["node"]})
+		a := Alarm{f["alarm"], cmp.Or(f["member"], f["node"]), f["reason"]}
+		if i := slices.IndexFunc(g.Members, func(m Member) bool { return m.ID == f["node"] }); i >= 0 {
+			a.Node = g.Members[i].Name
+		}
+		g.Alarms = append(g.Alarms, a)
 	}
 	return err
 }
@@ -112,6 +124,13 @@ func (m *Member) ask(to client.Remote) error {
 		return err
 	}
 	defer c.Close()
+	who, err := c.Do(answerMax, "RAFT", "INFO")
+	if err != nil {
+		return err
+	}
+	if who.Pairs()["node"] != m.ID {
+		return errReplaced
+	}
 	r, err := c.Do(answerMax, "INFO", "all")
 	if err != nil {
 		return err

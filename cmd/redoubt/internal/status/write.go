@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -32,6 +33,8 @@ func (g *Group) Verdict() (sentence string, works bool) {
 		return "The group has lost its quorum: no writes, and no reads but those of READONLY. " + count + ".", false
 	case leader == "":
 		return "The group has no leader now: writes wait. " + count + ".", false
+	case slices.ContainsFunc(g.Alarms, refusesWrites):
+		return "Reads and deletes work, but writes that grow the data are refused, as the alarms say: " + count + ".", true
 	case voters == 1:
 		return "Reads and writes work. The group is one node: without it both stop.", true
 	case answer == needed:
@@ -40,12 +43,16 @@ func (g *Group) Verdict() (sentence string, works bool) {
 	return "Reads and writes work: " + count + ".", true
 }
 
+func refusesWrites(a Alarm) bool {
+	return a.Name == "NOSPACE" || a.Name == "FULLDISK" || a.Name == "NOMEMORY"
+}
+
 // Write writes the verdict, the alarms and a table of the members.
 func (g *Group) Write(w io.Writer) error {
 	verdict, _ := g.Verdict()
 	fmt.Fprintln(w, verdict)
 	for _, a := range g.Alarms {
-		fmt.Fprintf(w, "ALARM %s, raised by %s\n", printable(a.Name), printable(a.Node))
+		fmt.Fprintf(w, "ALARM %s, raised by %s: %s\n", printable(a.Name), printable(a.Node), printable(a.Reason))
 	}
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")

@@ -41,14 +41,14 @@ func TestVerdict(t *testing.T) {
 func TestWrite(t *testing.T) {
 	leads := member("ams-1", true, nil)
 	leads.Leads, leads.Applied = true, 100
-	g := &Group{Asked: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []Alarm{{"NOSPACE", "ams-2"}},
+	g := &Group{Asked: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []Alarm{{"NOSPACE", "ams-2", "why"}},
 		Members: []Member{leads, member("red\x1b[31m", true, nil), member("ams-3", false, errors.New("connection refused"))}}
 	var b strings.Builder
 	if err := g.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	want := `Reads and writes work. Losing one more voter would stop both: 2 of 3 voters answer, 2 are needed.
-ALARM NOSPACE, raised by ams-2
+	want := `Reads and deletes work, but writes that grow the data are refused, as the alarms say: 2 of 3 voters answer, 2 are needed.
+ALARM NOSPACE, raised by ams-2: why
 Revision 253669, term 2, as seen by 10.0.0.1:6379
 
 NODE           ROLE    ADDRESS        VERSION  UP      BEHIND      DISK SYNC  CLIENTS  MEMORY  DATA   STATE
