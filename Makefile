@@ -5,7 +5,7 @@
 build:
 	go build -o redoubt ./cmd/redoubt
 
-# What users install, into dist/out; ARCHS="amd64" for one architecture.
+# What users install, into dist/out; ARCHS="amd64 arm64" for other architectures than this machine's.
 package:
 	bash dist/package.sh
 

@@ -45,7 +45,16 @@ func (s *Set) ChangeAs(local bool, pairs [][2]string, review Review) error {
 // Check is ChangeAs without the change: it returns the pairs that would change anything, with canonical names and values, so that
 // those of Scope Cluster can travel through the log first.
 func (s *Set) Check(local bool, pairs [][2]string) ([][2]string, error) {
-	next, changed, err := s.View().with(client(local), pairs)
+	return s.CheckWith(local, pairs, nil)
+}
+
+// CheckWith is Check that also asks the review, so it refuses all that ChangeAs would refuse now.
+func (s *Set) CheckWith(local bool, pairs [][2]string, review Review) ([][2]string, error) {
+	if review != nil { // reviews never overlap
+		s.mu.Lock()
+		defer s.mu.Unlock()
+	}
+	next, changed, err := s.reviewed(client(local), pairs, review)
 	if err != nil {
 		return nil, err
 	}
@@ -59,14 +68,9 @@ func (s *Set) Check(local bool, pairs [][2]string) ([][2]string, error) {
 func (s *Set) change(who asker, pairs [][2]string, review Review) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next, changed, err := s.View().with(who, pairs)
+	next, changed, err := s.reviewed(who, pairs, review)
 	if err != nil {
 		return err
-	}
-	if review != nil {
-		if culprit, err := review(next, changed); err != nil {
-			return refused(culprit, err.Error())
-		}
 	}
 	s.view.Store(next)
 	if len(changed) > 0 {
@@ -75,6 +79,17 @@ func (s *Set) change(who asker, pairs [][2]string, review Review) error {
 		}
 	}
 	return nil
+}
+
+// reviewed returns the view after pairs and the names that changed, if the table and the review accept them.
+func (s *Set) reviewed(who asker, pairs [][2]string, review Review) (*View, []string, error) {
+	next, changed, err := s.View().with(who, pairs)
+	if err == nil && review != nil {
+		if culprit, err := review(next, changed); err != nil {
+			return nil, nil, refused(culprit, err.Error())
+		}
+	}
+	return next, changed, err
 }
 
 // asker says on whose behalf a directive is changed.

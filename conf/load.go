@@ -72,10 +72,21 @@ func (e *FileError) Error() string {
 //
 // A value may itself start with dashes, if it is the first of its option. Stdin is read only if asked for. The error is ready to
 // print. The notices are in the order in which the directives were first given, one each.
-func Load(args []string, stdin io.Reader) (*Set, []Notice, error) {
+func Load(args []string, stdin io.Reader) (*Set, []Notice, error) { return LoadOver(nil, args, stdin) }
+
+// LoadOver is Load with other defaults. They are options as on a command line, and both the file and the options of args win over them.
+func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) {
 	line := parseArgs(args)
 	s := Default()
 	l := loader{set: s, view: s.View(), noticed: make(map[string]bool)}
+	below := parseArgs(defaults)
+	if below.file != "" || below.stdin {
+		return nil, nil, errors.New("defaults are options such as --dir /data, and no file")
+	}
+	if err := l.load(FileError{}, below.options, 0); err != nil {
+		return nil, nil, err
+	}
+	l.saves = false
 	var text strings.Builder
 	if line.file != "" {
 		abs, err := filepath.Abs(line.file)

@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
 # Builds what users install into dist/out: for each architecture a tarball, and a .deb where dpkg-deb is there.
-# ARCHS="amd64" builds for one. The program is static: it needs no library of the machine that it runs on.
+# The program is static: it needs no library of the machine that it runs on.
+#   ARCHS="amd64 arm64"   builds for these; the default is this machine's architecture
+#   PROGRAM=./redoubt     packs a program that is built already, as it is
 set -euo pipefail
+program=${PROGRAM:+$(realpath "$PROGRAM")}
 cd "$(dirname "$0")/.."
 version=$(sed -n 's/^const version = "\(.*\)"$/\1/p' cmd/redoubt/version.go)
 out=$PWD/dist/out
@@ -11,11 +14,21 @@ mkdir -p "$out"
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 packed=(--sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH")
 
-for arch in ${ARCHS:-amd64 arm64}; do
+archs=${ARCHS:-$(go env GOHOSTARCH)}
+[ -z "$program" ] || archs=$(go version -m "$program" | sed -n 's/.*GOARCH=//p')
+[ -n "$archs" ] || { echo "$program is not a Go program" >&2; exit 1; }
+
+for arch in $archs; do
 	root=$work/$arch/root
 	install -d "$root"/{usr/bin,etc/redoubt,usr/lib/systemd/system,usr/share/man/man1,usr/share/bash-completion/completions} \
 		"$root"/usr/share/{zsh/vendor-completions,fish/vendor_completions.d,doc/redoubt}
-	CGO_ENABLED=0 GOOS=linux GOARCH=$arch go build -trimpath -ldflags "-s -w -X main.commit=$(git rev-parse --short=12 HEAD)" -o "$root/usr/bin/redoubt" ./cmd/redoubt
+	if [ -n "$program" ]; then
+		install "$program" "$root/usr/bin/redoubt"
+	else
+		echo "Compiling for $arch, which takes some minutes the first time" >&2
+		CGO_ENABLED=0 GOOS=linux GOARCH=$arch go build -v -trimpath -ldflags "-s -w -X main.commit=$(git rev-parse --short=12 HEAD)" -o "$root/usr/bin/redoubt" ./cmd/redoubt
+	fi
+	echo "Packing for $arch" >&2
 	install -m 0644 dist/redoubt.conf "$root/etc/redoubt/"
 	install -m 0644 dist/systemd/redoubt.service "$root/usr/lib/systemd/system/"
 	gzip -9n <dist/redoubt.1 >"$root/usr/share/man/man1/redoubt.1.gz"
@@ -38,7 +51,7 @@ for arch in ${ARCHS:-amd64 arm64}; do
 	size=$(du -sk --exclude=DEBIAN "$root" | cut -f1)
 	sed -e "s/@VERSION@/$version/" -e "s/@ARCH@/$arch/" -e "s/@SIZE@/$size/" dist/deb/control >"$root/DEBIAN/control"
 	install -m 0644 dist/deb/conffiles "$root/DEBIAN/"
-	install -m 0755 dist/deb/{postinst,prerm,postrm} "$root/DEBIAN/"
-	dpkg-deb --root-owner-group -Zxz -z6 --build "$root" "$out/redoubt_${version}_$arch.deb" >/dev/null
+	install -m 0755 dist/deb/{preinst,postinst,prerm,postrm} "$root/DEBIAN/"
+	dpkg-deb --root-owner-group -Zxz -z1 --build "$root" "$out/redoubt_${version}_$arch.deb" >/dev/null
 	echo "dist/out/redoubt_${version}_$arch.deb"
 done

@@ -42,6 +42,7 @@ func main() {
 const lastWordsMax = time.Second
 
 func run(args []string, public os.FileMode) error {
+	defaults, args := cutDefaults(args)
 	if len(args) == 1 {
 		switch args[0] {
 		case "-v", "--version":
@@ -55,7 +56,7 @@ func run(args []string, public os.FileMode) error {
 	if known, err := runTool(args); known {
 		return err
 	}
-	set, notices, err := conf.Load(args, os.Stdin)
+	set, notices, err := conf.LoadOver(defaults, args, os.Stdin)
 	if err != nil {
 		return withHint(err, args)
 	}
@@ -239,6 +240,7 @@ func shareFiles(set *conf.Set, logger *slog.Logger) (descriptors.Budget, error) 
 
 const usage = `Usage: redoubt [/path/to/redis.conf] [options] [-]
        redoubt - (read config from stdin)
+       redoubt --defaults [options] -- ... (a file and later options win over these)
        redoubt -v or --version
        redoubt -h or --help
        redoubt status | backup | check | restore | recover | import [--help]

@@ -1,6 +1,9 @@
 package main
 
-import "runtime/debug"
+import (
+	"regexp"
+	"runtime/debug"
+)
 
 // version of the program.
 const version = "0.1.0"
@@ -18,6 +21,12 @@ func builtFrom() string {
 	if !ok {
 		return ""
 	}
+	return recordedIn(info)
+}
+
+// recordedIn returns the commit that Go has recorded. After `go install ...@latest` only the module's version is known. That ends with the commit,
+// or is the name of a tag.
+func recordedIn(info *debug.BuildInfo) string {
 	var revision, changed string
 	for _, s := range info.Settings {
 		switch s.Key {
@@ -29,10 +38,16 @@ func builtFrom() string {
 			}
 		}
 	}
-	if revision == "" {
+	if revision != "" {
+		return revision + changed
+	}
+	if found := regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`).FindStringSubmatch(info.Main.Version); found != nil {
+		return found[1]
+	}
+	if info.Main.Version == "(devel)" {
 		return ""
 	}
-	return revision + changed
+	return info.Main.Version
 }
 
 // versionLine returns a line that begins like that of Redis.

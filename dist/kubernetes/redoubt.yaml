@@ -2,6 +2,7 @@
 #   kubectl create secret generic redoubt --from-literal=password.conf="$(printf 'requirepass %s\nmasterauth %s\n' "$PASSWORD" "$PASSWORD")"
 #   kubectl apply -f redoubt.yaml
 # Clients connect to redoubt:6379. A pod that lost its volume joins again as a new member and takes the place of the old one.
+# Pods that `kubectl scale` adds join by themselves. To take the last one away, RAFT REMOVE its member, scale down, and delete its volume claim.
 apiVersion: v1
 kind: Service
 metadata:
@@ -51,7 +52,7 @@ spec:
       labels: {app: redoubt}
     spec:
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

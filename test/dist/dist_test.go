@@ -2,6 +2,7 @@ package dist
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -59,12 +60,30 @@ func (p *place) local(all []*place, args []string, host func(i int) string, repl
 	}
 	r := strings.NewReplacer(pairs...)
 	for _, a := range args {
+		if a == "-::*" {
+			continue
+		}
 		if a == "*" {
 			a = "127.0.0.1"
 		}
 		p.args = append(p.args, r.Replace(a))
 	}
 	p.args = append(p.args, "--port", strconv.Itoa(p.port), "--ballast-size", "0")
+}
+
+// inImage returns the arguments that the program gets when a container is given args.
+func inImage(t *testing.T, args []string) []string {
+	t.Helper()
+	text, err := os.ReadFile("../../dist/container/Containerfile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(text), "\nENTRYPOINT ")
+	var entry []string
+	if err := json.NewDecoder(strings.NewReader(rest)).Decode(&entry); err != nil {
+		t.Fatal(err)
+	}
+	return append(entry[1:], args...)
 }
 
 func (p *place) start(t *testing.T, program string) {
@@ -207,7 +226,7 @@ func TestKubernetesManifest(t *testing.T) {
 	pods := places(t, set.Spec.Replicas)
 	for i, p := range pods {
 		host := func(i int) string { return fmt.Sprintf("redoubt-%d.redoubt-members", i) }
-		p.local(pods, container.Args, host, "$(POD).redoubt-members", "127.0.0.1", "/etc/redoubt/password.conf", password)
+		p.local(pods, inImage(t, container.Args), host, "$(POD).redoubt-members", "127.0.0.1", "/etc/redoubt/password.conf", password)
 		p.start(t, program)
 		await(t, fmt.Sprintf("pod %d being ready", i), func() error { return p.probe(container.ReadinessProbe.HTTPGet.Path) })
 	}
@@ -240,7 +259,7 @@ func TestComposeFile(t *testing.T) {
 	}
 	nodes := places(t, len(names))
 	for i, p := range nodes {
-		p.local(nodes, file.Services[names[i]].Command, func(i int) string { return names[i] })
+		p.local(nodes, inImage(t, file.Services[names[i]].Command), func(i int) string { return names[i] })
 		p.start(t, program)
 	}
 	survives(t, program, "", nodes)
