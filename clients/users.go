@@ -145,7 +145,7 @@ func usersFault(err error) resp.Value {
 	case err == nil:
 		return resp.None
 	case errors.Is(err, commit.ErrUndecided):
-		return commit.NoQuorum
+		return commit.Fault(err)
 	}
 	return resp.Error("ERR " + err.Error())
 }

@@ -200,7 +200,7 @@ func (w *Writer) decided(b *Batch, err error) {
 			w.room.release(o)
 		case Decided:
 			if err != nil {
-				o(nil, true)
+				o(faultOf(err).Append(nil, resp.RESP2), true)
 			} else {
 				o(local.Out[start:op.End], false)
 			}

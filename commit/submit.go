@@ -15,7 +15,22 @@ import (
 // ErrUndecided is the error of a request whose batch has failed. The request may or may not have been applied.
 var ErrUndecided = errors.New("server: request was not settled")
 
-// Decided gets the reply to a request in RESP2, or learns that its batch has failed. It must neither block nor keep the reply.
+// undecided is ErrUndecided with the error reply that a client's write would have got.
+type undecided string
+
+func (undecided) Error() string { return ErrUndecided.Error() }
+func (undecided) Unwrap() error { return ErrUndecided }
+
+// Fault returns the reply for a client whose command has met ErrUndecided. It is NoQuorum only if the request will never be applied.
+func Fault(err error) resp.Value {
+	var reply undecided
+	if !errors.As(err, &reply) {
+		return OutcomeUnknown
+	}
+	return resp.Error(strings.TrimSpace(string(reply[1:])))
+}
+
+// Decided gets the reply to a request in RESP2. If its batch has failed, that is NoQuorum or one of its kin. It must neither block nor keep the reply.
 type Decided = func(reply []byte, failed bool)
 
 // Submit proposes a command of the node itself in the next batch. done may be nil.
@@ -74,7 +89,7 @@ func (w *Writer) Await(db uint32, args ...[]byte) error {
 	w.Submit(db, args, func(reply []byte, failed bool) {
 		switch {
 		case failed:
-			result <- ErrUndecided
+			result <- undecided(reply)
 		case len(reply) > 0 && reply[0] == '-':
 			result <- errors.New(string(reply[1:]))
 		default:
@@ -98,7 +113,7 @@ func (w *Writer) Ask(args [][]byte) (string, error) {
 		text := strings.TrimSpace(string(reply))
 		switch {
 		case failed:
-			result <- answer{"", ErrUndecided}
+			result <- answer{"", undecided(reply)}
 		case strings.HasPrefix(text, "-"):
 			result <- answer{"", errors.New(strings.TrimPrefix(text, "-ERR "))}
 		default:

@@ -162,8 +162,8 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 			if name != "" && a.Name != name || node != 0 && a.Node != node {
 				continue
 			}
-			if srv.group.SetAlarm(a.Name, a.Node, false) != nil {
-				return commit.NoQuorum
+			if err := srv.group.SetAlarm(a.Name, a.Node, false); err != nil {
+				return commit.Fault(err)
 			}
 			disarmed++
 		}

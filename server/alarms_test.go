@@ -27,3 +27,20 @@ func TestQuotaEndsByDeleting(t *testing.T) {
 	c.Want("COMPACT "+strconv.FormatUint(n.revision(), 10), "OK")
 	talk.Until(t, "room by deleting", func() bool { return !raised() })
 }
+
+func TestDisarmTakesWhatIsNamed(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	for node := range uint64(3) { // members that were removed, whose alarms nobody raises again
+		for _, name := range []string{"CORRUPT", "NOSPACE"} {
+			if err := n.group.SetAlarm(name, node+1, true); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	c := n.dial(t)
+	c.Want("RAFT ALARM DISARM CORRUPT 2", "(integer) 1")
+	c.Want("RAFT ALARM DISARM CORRUPT 2", "(integer) 0")
+	c.Want("RAFT ALARM DISARM corrupt", "(integer) 2")
+	c.Want("RAFT ALARM DISARM", "(integer) 3")
+}

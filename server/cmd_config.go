@@ -14,7 +14,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -61,13 +60,16 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 	for i := 2; i < len(args); i += 2 {
 		pairs = append(pairs, [2]string{string(args[i]), string(args[i+1])})
 	}
-	changed, err := srv.conf.Check(s.Peer().Local, pairs)
-	if password, ok := passwordOf(srv.conf, pairs); err == nil && ok && srv.users.InForce() {
+	// Every pair is checked before any enters the log, from which all members would take it.
+	changed, err := srv.conf.CheckWith(s.Peer().Local, pairs, srv.reviewConf)
+	if err != nil {
+		return resp.Error("ERR " + err.Error())
+	}
+	if password, ok := passwordOf(srv.conf, pairs); ok && srv.users.InForce() {
 		return srv.setPassword(s, password, clusterPairs(srv.conf, changed), pairs)
 	}
-	if shared := clusterPairs(srv.conf, changed); err == nil && len(shared) > 0 {
-		srv.setShared(s, shared, pairs)
-		return resp.None
+	if shared := clusterPairs(srv.conf, changed); len(shared) > 0 {
+		return srv.setShared(s, shared, pairs)
 	}
 	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
 		return resp.Error("ERR " + err.Error())
@@ -190,19 +192,26 @@ func clusterPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 }
 
 // setShared runs a CONFIG SET that names directives of the whole cluster. Those go through the log first. Then all pairs are set on this node.
-func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) {
+func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
 	finish := s.Wait()
-	srv.writer.Submit(0, members.ConfigRequest(shared), func(_ []byte, failed bool) {
+	srv.writer.Submit(0, members.ConfigRequest(shared), func(reply []byte, _ bool) {
+		fault, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
 		finish(func() resp.Value {
 			if failed {
-				return commit.NoQuorum
+				return resp.Error(fault)
 			}
-			if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
-				return resp.Error("ERR " + err.Error())
-			}
-			return resp.OK()
+			return srv.setBehindLog(s, pairs)
 		})
 	})
+	return resp.None
+}
+
+// setBehindLog sets pairs that were checked before the log took its part of them. They fail only if a file of TLS or a limit of the process has changed since.
+func (srv *Server) setBehindLog(s *clients.Session, pairs [][2]string) resp.Value {
+	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
+		return resp.Error("ERR the directives of the whole cluster are set, but not those of this node: " + err.Error())
+	}
+	return resp.OK()
 }
 
 // applyConf puts changed directives about the node into force. The packages clients and commit follow their own.
@@ -232,10 +241,7 @@ func (srv *Server) setPassword(s *clients.Session, password string, shared, pair
 		if len(shared) > 0 {
 			srv.writer.Submit(0, members.ConfigRequest(shared), nil)
 		}
-		if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
-			return resp.Error("ERR " + err.Error())
-		}
-		return resp.OK()
+		return srv.setBehindLog(s, pairs)
 	})
 }
 

@@ -51,3 +51,49 @@ func TestStartOverConfigSet(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedConfigSetChangesNothing(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.dial(t)
+	for _, good := range []string{"maxmemory-policy allkeys-lru", "requirepass secret", "requirepass secret maxmemory-policy allkeys-lru", "timeout 77"} {
+		for _, bad := range []string{"port 0", "bind 127.0.0.2", "hz many", "no-such 1"} {
+			if got := c.Say("CONFIG SET " + good + " " + bad); !strings.Contains(got, "ERR") {
+				t.Fatalf("CONFIG SET %s %s = %s", good, bad, got)
+			}
+			c.Want("SET behind it", "OK")
+			n.group.FollowDirectives()
+			if !n.users.Open() || n.conf.String("maxmemory-policy") != "noeviction" || n.conf.Int("timeout") != 0 {
+				t.Fatalf("CONFIG SET %s %s was refused, and took effect", good, bad)
+			}
+		}
+	}
+}
+
+// TestConfigSetWithoutQuorum: a leader that has just lost its follower puts the change into its log, and commits it when the follower is back.
+func TestConfigSetWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	for _, pair := range []string{"maxmemory-policy allkeys-lru", "requirepass secret"} {
+		nodes, closeAll := formGroup(t, 0, 0)
+		leader, follower := leaderFirst(nodes)
+		talk.Until(t, "the members have their key", func() bool { return follower.users.MembersKey() != "" })
+		leader.do(t, "CONFIG SET write-timeout 200")
+		follower.Close()
+		said := leader.do(t, "CONFIG SET "+pair).Text
+		follower.open(t)
+		talk.Until(t, "the log goes on", func() bool { return leader.writer.Tick() == nil })
+		leader.group.FollowDirectives()
+		if took := !leader.users.Open() || leader.conf.String("maxmemory-policy") != "noeviction"; took && !strings.HasPrefix(said, "TIMEOUT") {
+			t.Errorf("CONFIG SET %s = %s, and took effect", pair, said)
+		}
+		closeAll()
+	}
+}
+
+// leaderFirst returns the nodes of a group of two.
+func leaderFirst(nodes []*groupNode) (leader, follower *groupNode) {
+	if nodes[0].group.Leads() {
+		return nodes[0], nodes[1]
+	}
+	return nodes[1], nodes[0]
+}

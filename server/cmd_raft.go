@@ -123,7 +123,7 @@ func changed(err error) resp.Value {
 	case errors.Is(err, replica.ErrNotVoter):
 		return resp.Error("ERR that node is a learner and cannot lead: make it a voter with RAFT PROMOTE first")
 	case errors.Is(err, members.ErrNoQuorum):
-		return commit.NoQuorum
+		return commit.Fault(err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return resp.Error("NOQUORUM no quorum of nodes agreed in time; look at RAFT MEMBERS before you ask again")
 	case errors.Is(err, replica.ErrNotMoved):

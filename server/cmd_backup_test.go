@@ -1,0 +1,36 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+// TestBackupAsksTheGroup: a follower that is cut off cannot know which writes were acknowledged. It gives a backup only to a READONLY client.
+func TestBackupAsksTheGroup(t *testing.T) {
+	t.Parallel()
+	nodes, _ := formGroup(t, 0, 0)
+	leader, follower := leaderFirst(nodes)
+	leader.do(t, "SET k v")
+	if got := follower.do(t, "BACKUP START").String(); !strings.Contains(got, `"revision" "1"`) {
+		t.Errorf("BACKUP START behind the first write = %s", got)
+	}
+	leader.Close()
+	stale := talk.Dial(t, follower.addr())
+	stale.Want("READONLY", "OK")
+	if got := stale.Say("BACKUP START"); !strings.Contains(got, "revision") {
+		t.Errorf("BACKUP START of a READONLY client = %s", got)
+	}
+	c, err := wire.Dial(follower.addr(), talk.Patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.Deadline(time.Now().Add(time.Second))
+	if r, err := c.Do("BACKUP", "START"); err == nil && !strings.HasPrefix(r.Text, "NOQUORUM") {
+		t.Errorf("BACKUP START without a quorum = %s", r)
+	}
+}
