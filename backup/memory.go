@@ -5,6 +5,8 @@ import (
 	"math"
 	"os"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/internal/memory"
 )
 
 const (
@@ -26,11 +28,8 @@ func valuesMemory() int64 {
 			}
 		}
 	}
-	if text, err := os.ReadFile("/sys/fs/cgroup/memory.max"); err == nil { // of a container; "max" is no limit
-		var limit int64
-		if n, _ := fmt.Sscan(string(text), &limit); n == 1 {
-			free = min(free, limit)
-		}
+	if limit := memory.Limit(); limit > 0 && free != math.MaxInt64 {
+		free = min(free, limit)
 	}
 	if free == math.MaxInt64 {
 		return valuesLeast

@@ -97,7 +97,7 @@ func finish(dir string) error {
 func unmake(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if e.Name() != datadir.Unfinished {
+		if e.Name() != datadir.Unfinished && e.Name() != datadir.LostAndFound {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 		}
 	}

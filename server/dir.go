@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/redoubt-db/redoubt/sm"
 	"golang.org/x/sys/unix"
 
 	"github.com/redoubt-db/redoubt/fromredis"
@@ -89,6 +90,8 @@ func adviseOpen(dir string, err error) error {
 		}
 	}
 	switch {
+	case errors.Is(err, sm.ErrNewer):
+		return fmt.Errorf("%s; start that version on %s again", text, dir)
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM), errors.Is(err, unix.EROFS):
 		return fmt.Errorf("%s; check owner and permissions of all that is in %s", text, dir)
 	case errors.Is(err, unix.ENOSPC):

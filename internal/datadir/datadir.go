@@ -29,6 +29,9 @@ const (
 	// Damaged exists since a server found wrong bytes in the state. It describes them.
 	Damaged = "DAMAGED"
 
+	// LostAndFound belongs to the file system, where the directory is the root of a volume.
+	LostAndFound = "lost+found"
+
 	lockName   = "LOCK"
 	formatName = "FORMAT"
 )
@@ -157,14 +160,14 @@ func DamageAdvice(dir string) string {
 		"to start nevertheless, for what can be read still, remove " + filepath.Join(dir, Damaged)
 }
 
-// Empty reports whether the directory holds nothing but the lock.
+// Empty reports whether the directory holds nothing but the lock and LostAndFound.
 func Empty(dir string) (bool, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return false, err
 	}
 	for _, e := range entries {
-		if e.Name() != lockName {
+		if e.Name() != lockName && e.Name() != LostAndFound {
 			return false, nil
 		}
 	}

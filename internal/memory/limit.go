@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 )
 
-// Limit returns how many bytes of memory this process may use. This is the lowest of the machine's memory, the container's limit and GOMEMLIMIT. Limit
+// Limit returns how many bytes of memory this process may use. This is the lowest of the machine's memory, the limit of the container or service, and GOMEMLIMIT. Limit
 // returns 0 if none of them is known.
 func Limit() int64 {
 	least := int64(math.MaxInt64)

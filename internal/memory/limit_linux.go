@@ -1,7 +1,9 @@
 package memory
 
 import (
+	"io/fs"
 	"os"
+	"path"
 	"strconv"
 	"strings"
 
@@ -17,18 +19,36 @@ func OfMachine() int64 {
 	return int64(sys.Totalram) * int64(sys.Unit)
 }
 
-// groupLimits are the files that hold the memory limit of a container: first that of cgroups v2, then that of cgroups v1.
-var groupLimits = []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"}
+// ofContainer returns how many bytes of memory the container or the service may use, or 0 if there is no limit or it cannot be read.
+func ofContainer() int64 { return ofGroups(os.DirFS("/")) }
 
-// ofContainer returns how many bytes of memory the container may use, or 0 if there is no limit or it cannot be read.
-func ofContainer() int64 {
-	for _, path := range groupLimits {
-		if b, err := os.ReadFile(path); err == nil {
-			limit, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64) // "max" means no limit, and gives 0
-			return limit
+// ofGroups returns the lowest limit of this process' control group and of the groups above it. A service has its limit in a group such as
+// system.slice/redoubt.service, while a container sees its own group as the topmost. system is the root of the file system.
+func ofGroups(system fs.FS) (least int64) {
+	climb := func(root, group, file string) {
+		for group = path.Clean("/" + group); ; group = path.Dir(group) {
+			b, _ := fs.ReadFile(system, path.Join(root, group, file))
+			limit, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64) // no file and "max" give 0
+			if limit > 0 && (least == 0 || limit < least) {
+				least = limit
+			}
+			if group == "/" {
+				return
+			}
 		}
 	}
-	return 0
+	groups := map[string]string{} // by controller; version 2 of control groups names none
+	text, _ := fs.ReadFile(system, "proc/self/cgroup")
+	for line := range strings.Lines(string(text)) {
+		if parts := strings.SplitN(strings.TrimSpace(line), ":", 3); len(parts) == 3 {
+			for controller := range strings.SplitSeq(parts[1], ",") {
+				groups[controller] = parts[2]
+			}
+		}
+	}
+	climb("sys/fs/cgroup", groups[""], "memory.max")
+	climb("sys/fs/cgroup/memory", groups["memory"], "memory.limit_in_bytes")
+	return least
 }
 
 // Resident returns how many bytes of this process are resident in memory, and how many of these belong to mapped files, mostly to the program itself. Both

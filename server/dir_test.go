@@ -1,0 +1,36 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+func TestNewerDataAreNotCalledDamaged(t *testing.T) {
+	t.Parallel()
+	n := newGroupNode(t)
+	refused := func(knows uint64) {
+		t.Helper()
+		err := n.openAs(t, knows)
+		if err == nil || !strings.Contains(err.Error(), "written by a newer version") || strings.Contains(err.Error(), "backup") {
+			t.Fatal(err)
+		}
+	}
+	n.open(t)
+	n.do(t, "SET k v")
+	n.Close()
+	refused(sm.NewestSemantics - 1)
+	n.open(t)
+	if got := n.do(t, "GET k").Text; got != "v" {
+		t.Errorf("after the refusal GET k = %s", got)
+	}
+	n.Close()
+	markers, _ := filepath.Glob(filepath.Join(n.dir, "data", "*", "marker.format-version.*")) // Pebble's format is the end of the name
+	if len(markers) != 1 || os.Rename(markers[0], markers[0]+"9") != nil {
+		t.Fatalf("the format is not raised: %q", markers)
+	}
+	refused(sm.NewestSemantics)
+}

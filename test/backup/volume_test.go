@@ -1,0 +1,40 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// TestRestoreIntoVolume: backups of newer versions are refused as such, and leave the volume as it was. Then one of this version fills it.
+func TestRestoreIntoVolume(t *testing.T) {
+	t.Parallel()
+	n, volume, file := start(t, ""), t.TempDir(), filepath.Join(t.TempDir(), "backup")
+	n.ask("SET a 1")
+	run(t, "backup", "--from", n.Addr, "--out", file)
+	whole, err := os.ReadFile(file)
+	if err == nil {
+		err = os.Mkdir(filepath.Join(volume, "lost+found"), 0o700)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, before := range []string{"redoubt-backup ", "redoubt snapshot", "m\x00format\x01", "msemantics\x02\x01"} { // a version follows each
+		b := bytes.Clone(whole[:len(whole)-8])
+		b[bytes.Index(b, []byte(before))+len(before)] = '9'
+		_, state, _ := bytes.Cut(b, []byte("\n\n"))
+		if err := os.WriteFile(file+".other", binary.BigEndian.AppendUint64(b, xxhash.Sum64(state)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		refused(t, "a newer ", "restore", "--from", file+".other", "--dir", volume)
+		if got := names(t, volume); got != "lost+found" {
+			t.Fatalf("the volume holds %q", got)
+		}
+	}
+	run(t, "restore", "--from", file, "--dir", volume)
+	start(t, volume).want("GET a", `"1"`)
+}
