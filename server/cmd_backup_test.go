@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -14,12 +15,12 @@ func TestBackupAsksTheGroup(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)
 	leader, follower := leaderFirst(nodes)
+	stale := talk.Dial(t, follower.addr())
 	leader.do(t, "SET k v")
-	if got := follower.do(t, "BACKUP START").String(); !strings.Contains(got, `"revision" "1"`) {
-		t.Errorf("BACKUP START behind the first write = %s", got)
+	if got := follower.do(t, "BACKUP START").String(); !strings.Contains(got, fmt.Sprintf(`"revision" "%d"`, leader.revision())) {
+		t.Errorf("BACKUP START behind a write = %s", got)
 	}
 	leader.Close()
-	stale := talk.Dial(t, follower.addr())
 	stale.Want("READONLY", "OK")
 	if got := stale.Say("BACKUP START"); !strings.Contains(got, "revision") {
 		t.Errorf("BACKUP START of a READONLY client = %s", got)

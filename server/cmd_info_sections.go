@@ -248,6 +248,7 @@ func infoRevisions(srv *Server, w *infoWriter) {
 	w.field("history_versions", history.Versions)
 	w.field("history_bytes", history.Bytes)
 	w.field("disk_bytes", store.DiskUsed())
+	w.field("disk_free_bytes", srv.disk.LastFree())
 	w.field("log_time_msec", srv.machine.LogTime())
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
@@ -21,6 +22,9 @@ type consoleNode struct{ srv *Server }
 
 // consoleAddress is the address that CLIENT LIST shows for the console's connections.
 const consoleAddress = "console"
+
+// consoleLoginMax is how long the console waits for this node to take a login.
+const consoleLoginMax = 5 * time.Second
 
 // keepLog copies the server's log to the journal, which the console shows. Without metrics-port there is no console.
 func (srv *Server) keepLog() {
@@ -62,7 +66,7 @@ func (c consoleNode) Dial() (*client.Conn, error) {
 		return nil, client.Refusal(members.LoadingReply.Text())
 	}
 	conn := client.Over(srv.clients.Dial(consoleAddress))
-	if _, err := conn.Do(time.Second, "AUTH", accounts.ConsoleUser, srv.users.ConsoleKey); err != nil {
+	if _, err := conn.Do(consoleLoginMax, "AUTH", accounts.ConsoleUser, srv.users.ConsoleKey); err != nil {
 		conn.Close()
 		return nil, err
 	}
@@ -91,17 +95,50 @@ func (c consoleNode) RevisionAt(second int64) uint64 {
 
 func (c consoleNode) Journal() []console.Line { return c.srv.journal.Newest() }
 
-func (c consoleNode) Admits(password string) bool {
-	return c.srv.users.Default().Admits([]byte(password))
+func (c consoleNode) Become(conn *client.Conn, user string) error {
+	_, err := conn.Do(consoleLoginMax, "AUTH", accounts.ConsoleAs+user, c.srv.users.ConsoleKey)
+	return err
 }
 
-// Password returns a text that changes whenever the passwords of the default user do, or "" if that user needs none.
-func (c consoleNode) Password() string {
-	u := c.srv.users.Default()
-	if u.Open() {
+// user returns the user of that name. One that does not exist is off.
+func (c consoleNode) user(name string) *acl.User {
+	if a := c.srv.users.Find(name); a != nil {
+		if u := a.User(); u != nil {
+			return u
+		}
+	}
+	return &acl.User{}
+}
+
+func (c consoleNode) Admits(user, password string) bool { return c.user(user).Admits([]byte(password)) }
+
+func (c consoleNode) Password(user string) string {
+	u := c.user(user)
+	switch {
+	case !u.On:
+		return "off"
+	case u.NoPass:
 		return ""
 	}
 	return "one of " + strings.Join(u.Passwords, " ")
+}
+
+func (c consoleNode) May(user, command string, keys ...string) bool {
+	a := c.srv.users.Find(user)
+	id, known := c.srv.users.Commands.ID(command)
+	if a == nil || !known {
+		return false
+	}
+	rights := a.Rights()
+	if rights == nil {
+		return true
+	}
+	args, uses := [][]byte{[]byte(command)}, []acl.Use(nil)
+	for _, key := range keys {
+		uses = append(uses, acl.Use{At: len(args), For: acl.ReadKey})
+		args = append(args, []byte(key))
+	}
+	return rights.Judge(id, args, uses).Missing == acl.Nothing
 }
 
 func (c consoleNode) WrongPassword(from string) {

@@ -29,29 +29,7 @@ func TestConsoleAsksThisNode(t *testing.T) {
 		c.Send(args...)
 		c.Want("+ OK")
 	}
-	jar, err := cookiejar.New(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	client := http.Client{Jar: jar}
-	ask := func(name, question string) string {
-		t.Helper()
-		r, err := http.NewRequestWithContext(t.Context(), "POST", address+name, strings.NewReader(question))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.Header.Set("Origin", address[:len(address)-len("/console/")])
-		answer, err := client.Do(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer answer.Body.Close()
-		b, err := io.ReadAll(answer.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return fmt.Sprint(answer.StatusCode, " ", string(b))
-	}
+	ask := browserOf(t, address)
 	for _, q := range [][3]string{
 		{"group", "{}", `401 {"node":"ams-1"`},
 		{"login", `{"password":"secret"}`, `"data":true`},
@@ -84,5 +62,76 @@ func TestTimesOfRevisionsOutliveARestart(t *testing.T) {
 	node, last := consoleNode{n.Server}, n.revision()
 	if got := node.When(1); got != made || node.When(2) < made || node.When(last+1) != 0 || node.RevisionAt(made-1) != 0 || node.RevisionAt(made+100) != last {
 		t.Errorf("after a restart revision 1 was made in second %d and the next in %d, want %d; %d is the last of that time", got, node.When(2), made, node.RevisionAt(made+100))
+	}
+}
+
+// browserOf returns a function that asks a console as its page does, and returns the status and the answer.
+func browserOf(t *testing.T, address string) func(name, question string) string {
+	jar, err := cookiejar.New(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	client := http.Client{Jar: jar}
+	return func(name, question string) string {
+		t.Helper()
+		r, err := http.NewRequestWithContext(t.Context(), "POST", address+name, strings.NewReader(question))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header.Set("Origin", address[:len(address)-len("/console/")])
+		answer, err := client.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer answer.Body.Close()
+		b, err := io.ReadAll(answer.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprint(answer.StatusCode, " ", string(b))
+	}
+}
+
+func TestConsoleKeepsRights(t *testing.T) {
+	port, err := process.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := startNode(t, "--metrics-port", fmt.Sprint(port), "--slowlog-log-slower-than", "0").dial(t)
+	ask := browserOf(t, fmt.Sprintf("http://127.0.0.1:%d/console/", port))
+	for _, command := range []string{"SET hidden:1 hidden-value", "SET open:1 plain", "SET open:2 x", "COMPACT 3", "ACL SETUSER boss on >b ~* &* +@all", "AUTH boss b",
+		"ACL SETUSER default resetkeys ~open:* -@admin", "ACL SETUSER shop on >s ~open:* %W~hidden:* +@read"} {
+		c.Want(command, "OK")
+	}
+	for _, step := range []struct{ rules, name, question, has, lacks string }{ // rules are given to shop first
+		{"", "key", `{"key":"hidden:1"}`, "NOPERM", "hidden"},
+		{"", "login", `{"user":"boss","password":"b"}`, "200", "error"},
+		{"", "value", `{"key":"hidden:1"}`, "hidden-value", "error"},
+		{"", "logout", "{}", "200", "error"},
+		{"", "value", `{"key":"hidden:1"}`, `"user":"default"`, "hidden"},
+		{"", "login", `{"user":"shop","password":"s"}`, "200", "error"},
+		{"", "keys", "{}", "open:1", "hidden"},
+		{"", "keys", `{"find":"hidden:1"}`, `"user":"shop"`, "hidden"},
+		{"", "keys", `{"db":1}`, "NOPERM", "lines"},
+		{"", "key", `{"key":"hidden:1"}`, "NOPERM", "hidden"},
+		{"", "key", `{"key":"open:1"}`, "plain", "error"},
+		{"", "value", `{"key":"hidden:1","at":"3"}`, "NOPERM", "hidden"},
+		{"", "value", `{"key":"open:1","at":"2"}`, "plain", "COMPACTED"},
+		{"", "download", `q={"key":"hidden:1"}`, "NOPERM", "hidden"},
+		{"", "download", `q={"key":"open:1"}`, "200 plain", "NOPERM"},
+		{"", "slow", "{}", "+slowlog|get", "hidden"},
+		{"", "group", "{}", "+raft|members", "leader"},
+		{"+slowlog|get", "slow", "{}", `"usage":null`, "+slowlog|get"},
+		{"+info +raft", "group", "{}", `"log":null`, `"figures"`},
+		{"+monitor +config|get", "group", "{}", `"figures"`, `"free":""`},
+		{"-scan -dbsize", "keys", `{"find":"open:1"}`, `"exact"`, `"total":3`},
+		{"-history", "key", `{"key":"open:1"}`, "+history", "plain"},
+		{"off", "keys", "{}", `"user":"default"`, "shop"},
+		{"", "login", `{"user":"shop","password":"s"}`, "403", "true"},
+	} {
+		c.Want("ACL SETUSER shop "+step.rules, "OK")
+		if got := ask(step.name, step.question); !strings.Contains(got, step.has) || strings.Contains(got, step.lacks) {
+			t.Errorf("%+v: %.1000s", step, got)
+		}
 	}
 }

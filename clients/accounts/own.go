@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/subtle"
 	"encoding/hex"
+	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -16,12 +17,13 @@ import (
 const (
 	MembersUser = " members"
 	ConsoleUser = " console"
+	ConsoleAs   = " console as " // in front of the name of a user who has logged in at the web console
 )
 
 const keyBytes = 32
 
 func newMembers(c *acl.Commands) *Account {
-	u := &acl.User{Name: "(members)", Selectors: []acl.Selector{{Commands: []string{"-@all", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get"}}}}
+	u := &acl.User{Name: "(members)", Selectors: []acl.Selector{{Commands: []string{"-@all", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname"}}}}
 	a := &Account{Name: u.Name}
 	a.rights.Store(c.Rights(u))
 	a.user.Store(u)
@@ -42,6 +44,10 @@ func (u *Users) Own(user string, key []byte) *Account {
 		want, a = u.MembersKey(), u.members
 	case ConsoleUser:
 		want, a = u.ConsoleKey, u.console
+	default:
+		if name, ok := strings.CutPrefix(user, ConsoleAs); ok {
+			want, a = u.ConsoleKey, u.Find(name)
+		}
 	}
 	if want == "" || subtle.ConstantTimeCompare(key, []byte(want)) != 1 {
 		return nil

@@ -219,6 +219,15 @@ func (b *browser) sees(text string) {
 	b.until(fmt.Sprintf("document.body.innerText.replace(/\\s+/g, ' ').includes(%s)", quoted))
 }
 
+// lacks fails if a text is on the page.
+func (b *browser) lacks(text string) {
+	b.t.Helper()
+	b.isDrawn()
+	if page := fmt.Sprint(b.eval("document.body.innerText")); strings.Contains(page, text) {
+		b.t.Errorf("the page shows %q:\n%.3000s", text, page)
+	}
+}
+
 func (b *browser) visit(url string) {
 	b.t.Helper()
 	b.do("Page.navigate", map[string]any{"url": url})
@@ -335,7 +344,7 @@ func (b *browser) isSound(where string) {
 	}
 }
 
-// faults lists texts with less contrast than 4.5 to 1, edges of controls with less than 3 to 1, and what is wider than the window.
+// faults lists texts with less contrast than 4.5 to 1, edges of controls with less than 3 to 1, what is wider than the window, and short words of tables and lists that are broken.
 const faults = `(() => {
 	const found = new Set();
 	const rgb = text => (text.match(/[\d.]+/g) ?? [0, 0, 0, 0]).map(Number);
@@ -352,6 +361,14 @@ const faults = `(() => {
 		if ([...e.childNodes].some(n => n.nodeType === 3 && n.data.trim())) {
 			const c = contrast(rgb(e instanceof SVGElement ? style.fill : style.color), behind(e));
 			if (c < 4.5) found.add(name + ' has a contrast of ' + c.toFixed(2));
+		}
+		for (const text of e.closest('table, .names') ? [...e.childNodes].filter(n => n.nodeType === 3) : []) {
+			for (const word of text.data.matchAll(/(?<!\S)[\w:.]{2,16}(?!\S)/g)) {
+				const range = new Range();
+				range.setStart(text, word.index);
+				range.setEnd(text, word.index + word[0].length);
+				if (new Set([...range.getClientRects()].filter(r => r.width).map(r => r.top)).size > 1) found.add(name + ' breaks within ' + word[0]);
+			}
 		}
 		if (e.matches('input:not([type=checkbox]), select, button') && contrast(rgb(style.borderTopColor), behind(e.parentElement)) < 3) found.add(name + ' has a faint edge');
 	}

@@ -81,6 +81,7 @@ func TestConsole(t *testing.T) {
 	t.Run("one node", func(t *testing.T) { b.t = t; oneNode(t, b, command) })
 	t.Run("a password", func(t *testing.T) { b.t = t; password(t, b, command) })
 	t.Run("without a quorum", func(t *testing.T) { b.t = t; withoutQuorum(t, b, command) })
+	t.Run("a group with users", func(t *testing.T) { b.t = t; withUsers(t, b, command) })
 	b.t = t
 }
 
@@ -241,7 +242,7 @@ func password(t *testing.T, b *browser, command string) {
 		b.resize(width, false)
 		b.do("Network.clearBrowserCookies", nil)
 		b.visit(n.console)
-		b.sees("Password of the clients")
+		b.sees("for the default user")
 		b.shot("login", width)
 		b.write("wrong")
 		b.press("Enter")
@@ -280,7 +281,9 @@ func withoutQuorum(t *testing.T, b *browser, command string) {
 	b.click(link("Keys"))
 	b.click(link("greeting"))
 	b.sees("string, 5 bytes")
-	b.isSound("keys without a quorum")
+	b.sees("This is what ams-1 last knew")
+	b.lacks("value now")
+	b.shot("stale", 1280)
 	b.click(link("Group"))
 	b.sees("no quorum")
 	b.click(link("Keys"))

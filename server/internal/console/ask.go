@@ -67,7 +67,7 @@ func (c *Console) askOther(ctx context.Context, address string) (*asker, error) 
 		return nil, err
 	}
 	a := &asker{conn: conn, ctx: ctx}
-	if _, err := a.do("CLIENT", "SETNAME", "console"); err != nil {
+	if _, err := a.do("CLIENT", "SETNAME", "console"); err != nil && !client.Refused(err) { // members of older versions refuse it
 		a.close()
 		return nil, err
 	}

@@ -35,8 +35,10 @@ type Node interface {
 	Name() string // for people
 	// State returns "" if clients are served. Otherwise it returns Loading, Waiting, or the error that clients get without a quorum.
 	State(ctx context.Context) string
-	// Dial makes a connection to this node that needs no port. It is authenticated.
+	// Dial makes a connection to this node that needs no port. It may do everything.
 	Dial() (*client.Conn, error)
+	// Become leaves a connection of Dial with the rights of a user.
+	Become(conn *client.Conn, user string) error
 	// DialMember connects to the client port of another member, as members do.
 	DialMember(ctx context.Context, address string) (*client.Conn, error)
 	// When returns the second in which a revision was made, 0 if it is not known.
@@ -45,9 +47,12 @@ type Node interface {
 	RevisionAt(second int64) uint64
 	Journal() []Line // newest first
 
-	Password() string // changes whenever the accepted passwords do; "" if none is needed
-	// Admits tells whether a password is the default user's.
-	Admits(password string) bool
+	// Password returns a text that changes whenever the passwords that admit a user do; "" if the user needs none.
+	Password(user string) string
+	// Admits tells whether AUTH would take a password.
+	Admits(user, password string) bool
+	// May tells whether a user may run a command, named as in ACL rules, that reads these keys. It leaves nothing in ACL LOG.
+	May(user, command string, keys ...string) bool
 	// WrongPassword is told of each failed attempt and its address.
 	WrongPassword(from string)
 	// Trusts tells whether a client at that address is served without a password.
@@ -111,20 +116,23 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// question answers what a user has asked in JSON.
+type question func(c visit, ctx context.Context, asked []byte) (any, error)
+
 // questions are what the page may ask, by the last part of the path.
-func questions() map[string]func(c *Console, ctx context.Context, asked []byte) (any, error) {
-	return map[string]func(c *Console, ctx context.Context, asked []byte) (any, error){
-		"group": answerer((*Console).group),
-		"slow":  answerer((*Console).slow),
-		"keys":  answerer((*Console).keys),
-		"key":   answerer((*Console).key),
-		"value": answerer((*Console).value),
+func questions() map[string]question {
+	return map[string]question{
+		"group": answerer(visit.group),
+		"slow":  answerer(visit.slow),
+		"keys":  answerer(visit.keys),
+		"key":   answerer(visit.key),
+		"value": answerer(visit.value),
 	}
 }
 
 // answerer reads a question from JSON for the function that answers it.
-func answerer[Q any](f func(c *Console, ctx context.Context, q Q) (any, error)) func(c *Console, ctx context.Context, asked []byte) (any, error) {
-	return func(c *Console, ctx context.Context, asked []byte) (any, error) {
+func answerer[Q any](f func(c visit, ctx context.Context, q Q) (any, error)) question {
+	return func(c visit, ctx context.Context, asked []byte) (any, error) {
 		var q Q
 		if err := json.Unmarshal(asked, &q); err != nil {
 			return nil, fault{http.StatusBadRequest, "the question is not what this version of the page asks: load it again"}
@@ -144,6 +152,7 @@ func (f fault) Error() string { return f.text }
 // envelope is around each answer.
 type envelope struct {
 	Node  string `json:"node"`
+	User  Text   `json:"user,omitempty"`
 	At    int64  `json:"at"` // milliseconds since 1970
 	Error string `json:"error,omitempty"`
 	Data  any    `json:"data,omitempty"`
@@ -156,19 +165,24 @@ func (c *Console) answer(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	name := r.URL.Path[len(Path):]
-	if name == "login" {
+	switch name {
+	case "login":
 		c.login(w, r, asked)
+		return
+	case "logout":
+		c.logout(w, r)
 		return
 	}
 	session, ok := c.session(r)
 	switch {
-	case !ok && c.node.Password() == "":
+	case c.protectedFrom(r):
 		c.reply(w, http.StatusForbidden, nil, noPassword)
 		return
 	case !ok:
 		c.reply(w, http.StatusUnauthorized, nil, "")
 		return
 	}
+	v := visit{c, session.user}
 	ctx, cancel := context.WithTimeout(r.Context(), questionMax)
 	defer cancel()
 	if !c.takeTurn(ctx, session) {
@@ -177,7 +191,7 @@ func (c *Console) answer(w http.ResponseWriter, r *http.Request) {
 	}
 	defer c.endTurn(session)
 	if name == "download" {
-		c.download(ctx, w, asked)
+		v.download(ctx, w, asked)
 		return
 	}
 	f := questions()[name]
@@ -185,21 +199,25 @@ func (c *Console) answer(w http.ResponseWriter, r *http.Request) {
 		c.reply(w, http.StatusNotFound, nil, "there is no such question")
 		return
 	}
-	data, err := f(c, ctx, asked)
+	data, err := f(v, ctx, asked)
 	if err != nil {
 		status := http.StatusOK // the page shows it where the answer would be
 		var is fault
 		if errors.As(err, &is) {
 			status = is.status
 		}
-		c.reply(w, status, nil, plain(err))
+		c.send(w, status, envelope{User: Text(v.user), Error: plain(err)})
 		return
 	}
-	c.reply(w, http.StatusOK, data, "")
+	c.send(w, http.StatusOK, envelope{User: Text(v.user), Data: data})
 }
 
 func (c *Console) reply(w http.ResponseWriter, status int, data any, text string) {
-	e := envelope{Node: c.node.Name(), At: time.Now().UnixMilli(), Error: text, Data: data}
+	c.send(w, status, envelope{Error: text, Data: data})
+}
+
+func (c *Console) send(w http.ResponseWriter, status int, e envelope) {
+	e.Node, e.At = c.node.Name(), time.Now().UnixMilli()
 	b, err := json.Marshal(e)
 	if err == nil && len(b) > answerMax {
 		err = errors.New("the answer is too long to be shown")

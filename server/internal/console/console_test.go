@@ -117,22 +117,23 @@ func TestLogin(t *testing.T) {
 func TestSessionsEnd(t *testing.T) {
 	var l sessions
 	now := time.Unix(1e9, 0)
-	l.open("a", "p", now)
+	password := func(string) string { return "p" }
+	l.open("a", "u", "p", now)
 	for range 12 {
 		now = now.Add(idleMax - time.Second)
-		if _, ok := l.find("a", "p", now); !ok {
+		if _, ok := l.find("a", password, now); !ok {
 			break
 		}
 	}
 	if age := now.Sub(time.Unix(1e9, 0)); age < sessionMax-idleMax || age > sessionMax {
 		t.Errorf("a session in use lived for %v", age)
 	}
-	l.open("b", "p", now)
-	if _, ok := l.find("b", "p", now.Add(idleMax+time.Second)); ok {
+	l.open("b", "u", "p", now)
+	if _, ok := l.find("b", password, now.Add(idleMax+time.Second)); ok {
 		t.Error("an idle session lives on")
 	}
 	for i := range 2 * sessionsMax {
-		l.open(strings.Repeat("x", i), "p", now)
+		l.open(strings.Repeat("x", i), "u", "p", now)
 	}
 	if len(l.byID) != sessionsMax {
 		t.Errorf("%d sessions are kept, want %d", len(l.byID), sessionsMax)

@@ -31,14 +31,18 @@ type Group struct {
 	Span     int64    `json:"span"` // of the charts, in seconds
 	Memory   int64    `json:"maxmemory"`
 	Quota    int64    `json:"quota"`
+	NoLog    string   `json:"nolog,omitempty"`    // why the user does not get the log
+	NoCharts string   `json:"nocharts,omitempty"` // why the user does not get the charts
 
-	at time.Time
+	at    time.Time
+	works bool // this node can answer a linearizable read
 }
 
 // Member is a row of the table, and its lines in the charts. Texts are empty where nothing is known.
 type Member struct {
 	Name    string `json:"name"`
 	Works   bool   `json:"works"`
+	Mark    string `json:"mark"` // ok, warn or bad
 	State   string `json:"state"`
 	Role    string `json:"role"`
 	Address string `json:"address"`
@@ -49,6 +53,7 @@ type Member struct {
 	Clients string `json:"clients"`
 	Memory  string `json:"memory"`
 	Disk    string `json:"disk"`
+	Free    string `json:"free"`           // disk space
 	Lost    int64  `json:"lost,omitempty"` // when it was last heard, in milliseconds since 1970
 
 	Figures *Figures `json:"figures,omitempty"`
@@ -81,12 +86,16 @@ type groupQuestion struct {
 	Long bool `json:"long"`
 }
 
-func (c *Console) group(ctx context.Context, q groupQuestion) (any, error) {
+func (c visit) group(ctx context.Context, q groupQuestion) (any, error) {
 	span := spanShort
 	if q.Long {
 		span = spanLong
 	}
-	return c.readGroup(ctx, span)
+	g, err := c.readGroup(ctx, span)
+	if err != nil {
+		return nil, err
+	}
+	return c.allowedOf(g), nil
 }
 
 // readGroup asks all members, unless that was done a moment ago.
@@ -106,7 +115,11 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*Group, er
 		return nil, err
 	}
 	c.timeBehind(g)
-	g.Verdict = judge(g, state == "")
+	g.works = state == ""
+	g.Verdict = judge(g, g.works)
+	for i := range g.Members {
+		g.Members[i].mark(g)
+	}
 	c.kept[span] = g
 	return g, nil
 }
@@ -204,6 +217,9 @@ func (c *Console) askMember(ctx context.Context, own *asker, m *Member, g *Group
 	f := client.InfoFields(info.Text)
 	m.Version, m.Up = f["redoubt_version"], rough(time.Duration(client.Number(f["uptime_in_seconds"]))*time.Second)
 	m.Clients, m.Memory, m.Disk = grouped(f["connected_clients"]), size(client.Number(f["used_memory"])), size(client.Number(f["disk_bytes"]))
+	if free, ok := f["disk_free_bytes"]; ok {
+		m.Free = size(client.Number(free))
+	}
 	m.revision, _ = strconv.ParseUint(f["revision_current"], 10, 64)
 	if m.self {
 		g.Revision, g.Memory = f["revision_current"], client.Number(f["maxmemory"])

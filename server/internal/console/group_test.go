@@ -40,6 +40,27 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestMarks(t *testing.T) {
+	for alarms, want := range map[string]string{
+		"": "ok ok ok", "NOSPACE:a": "bad bad bad", "FULLDISK:a": "bad ok ok", "FULLDISK:a FULLDISK:b": "bad bad bad",
+		"NOMEMORY:b LOWDISK:c": "ok bad warn", "CORRUPT:c": "ok ok bad",
+	} {
+		g := &Group{works: true, Members: []Member{{Name: "a", Works: true}, {Name: "b", Works: true}, {Name: "c", Works: true}}}
+		for a := range strings.FieldsSeq(alarms) {
+			name, member, _ := strings.Cut(a, ":")
+			g.Alarms = append(g.Alarms, Alarm{Name: name, Member: member})
+		}
+		var marks []string
+		for _, m := range g.Members {
+			m.mark(g)
+			marks = append(marks, m.Mark)
+		}
+		if got := strings.Join(marks, " "); got != want {
+			t.Errorf("%s: %s, want %s", alarms, got, want)
+		}
+	}
+}
+
 func TestJournal(t *testing.T) {
 	var j Journal
 	log := slog.New(j.Handler(slog.NewTextHandler(new(strings.Builder), nil)))
@@ -82,8 +103,12 @@ func TestSlow(t *testing.T) {
 	}
 	s := &Slow{}
 	s.rank([]SlowCommand{entry("a", 100, 9e3, "GET"), entry("b", 90, 12e3, "SORT"), entry("b", 95, 515e3, "LRANGE"), entry("b", 96, 20e3, "SORT"), entry("a", 10, 1e6, "OLD")}, 50)
-	if s.Title != "3 of 4 slow commands came from b" || s.Text != "`SORT` 2, `LRANGE` 1. The longest took 515 ms, at 00:01:35." || s.Total != 5 || len(s.Dots) != 4 {
+	if s.Title != "547 ms of 556 ms in slow commands came from b" || s.Text != "`LRANGE` 515 ms in 1 call, `SORT` 32 ms in 2 calls. The longest took 515 ms, at 00:01:35." || s.Total != 5 || len(s.Dots) != 4 {
 		t.Errorf("%s %s; %d in all, %d dots", s.Title, s.Text, s.Total, len(s.Dots))
+	}
+	s.rank([]SlowCommand{entry("often", 90, 11e3, "GET"), entry("often", 91, 11e3, "GET"), entry("once", 92, 3e6, "KEYS")}, 50)
+	if !strings.HasSuffix(s.Title, "came from once") {
+		t.Error(s.Title)
 	}
 	usage := map[string]*Usage{}
 	addUsage(usage, "cmdstat_get:calls=3,usec=300,usec_per_call=100.00,rejected_calls=1,failed_calls=1\r\nlatency_percentiles_usec_get:p50=4.0,p99=2500.5\r\ncmdstat_raft|hello:calls=9,usec=900\r\n")

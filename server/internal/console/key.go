@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"strconv"
-	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
 )
@@ -25,66 +24,42 @@ type Key struct {
 	Since     int64   `json:"since"`          // when that was, in seconds since 1970; 0 if not known
 	Kept      string  `json:"kept"`           // how long history is kept; "" without a limit
 	Large     bool    `json:"large,omitempty"`
+	Stale     bool    `json:"stale,omitempty"`  // there is no quorum
+	NoPast    string  `json:"nopast,omitempty"` // why the user gets no history
 }
 
-func (c *Console) key(ctx context.Context, q keyQuestion) (any, error) {
+func (c visit) key(ctx context.Context, q keyQuestion) (any, error) {
 	before, err := revision(q.Before)
 	if err != nil {
 		return nil, err
 	}
-	a, _, err := c.open(ctx, q.DB)
+	a, err := c.open(ctx, q.DB)
 	if err != nil {
 		return nil, err
 	}
 	defer a.close()
 	name := string(q.Key)
-	k := &Key{TTL: -1}
+	k := &Key{TTL: -1, Kept: a.kept, Stale: a.stale}
 	if err := a.describe(k, name); err != nil {
 		return nil, err
 	}
-	compacted, err := a.compacted()
-	if err != nil {
-		return nil, err
-	}
-	k.Compacted, k.Since = strconv.FormatUint(compacted, 10), c.node.When(max(compacted, 1))
-	if k.Kept, err = a.kept(); err != nil {
-		return nil, err
+	k.Compacted, k.Since = strconv.FormatUint(a.compacted, 10), c.node.When(max(a.compacted, 1))
+	if k.NoPast = c.lacks("history", "at"); k.NoPast != "" {
+		return k, nil
 	}
 	rows, more, err := a.history(name, before)
 	if err != nil {
 		return nil, err
 	}
-	h := readHistory(rows, k.Type, compacted)
+	h := readHistory(rows, k.Type, a.compacted)
 	k.Writes = h.writes(more)
 	if n := len(k.Writes); more && n > 0 {
 		k.Next = k.Writes[n-1].Revision
 	}
 	if !k.Large {
-		a.lookBack(name, k.Writes, compacted)
+		a.lookBack(name, k.Writes, a.compacted)
 	}
 	return k, nil
-}
-
-// compacted is the oldest revision that can be read.
-func (a *asker) compacted() (uint64, error) {
-	info, err := a.do("INFO", "revisions")
-	if err != nil {
-		return 0, err
-	}
-	return strconv.ParseUint(client.InfoFields(info.Text)["revision_compacted"], 10, 64)
-}
-
-// kept says for how long history is kept, "" if no time limits it.
-func (a *asker) kept() (string, error) {
-	r, err := a.do("CONFIG", "GET", "history-max-age")
-	if err != nil {
-		return "", err
-	}
-	age := time.Duration(client.Number(r.Pairs()["history-max-age"])) * time.Millisecond
-	if age == 0 {
-		return "", nil
-	}
-	return rough(age), nil
 }
 
 // describe tells the type, size and time to live that the key has now.

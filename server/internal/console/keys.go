@@ -33,9 +33,11 @@ type Keys struct {
 	At     string    `json:"at"`
 	Exact  *KeyLine  `json:"exact,omitempty"`
 	Lines  []KeyLine `json:"lines"`
-	More   int       `json:"more"`   // lines that are left out
-	Looked int       `json:"looked"` // keys that were looked at
-	Total  int64     `json:"total"`
+	More   int       `json:"more"`             // lines that are left out
+	Looked int       `json:"looked"`           // keys that were looked at
+	Total  int64     `json:"total"`            // -1 if the user may not count keys
+	Stale  bool      `json:"stale,omitempty"`  // there is no quorum
+	NoList string    `json:"nolist,omitempty"` // why the user gets no list
 	Cursor string    `json:"cursor,omitempty"` // set if there are more keys to look at
 }
 
@@ -44,23 +46,6 @@ type KeyLine struct {
 	Name  *Piece `json:"name"`
 	Type  string `json:"type,omitempty"`
 	Count int    `json:"count,omitempty"` // of keys that begin with Name
-}
-
-// open connects for a question about keys. Its first read asks the quorum. After that this node has everything that was acknowledged before, so the
-// reads that follow need no quorum.
-func (c *Console) open(ctx context.Context, db int) (a *asker, total int64, err error) {
-	stale := c.node.State(ctx) != ""
-	if a, err = c.ask(ctx, db, stale); err != nil {
-		return nil, 0, err
-	}
-	if total, err = a.number(0, "DBSIZE"); err == nil {
-		_, err = a.do("READONLY")
-	}
-	if err != nil {
-		a.close()
-		return nil, 0, err
-	}
-	return a, total, nil
 }
 
 // revision reads one from a question; "" is now.
@@ -75,7 +60,7 @@ func revision(text string) (uint64, error) {
 	return rev, nil
 }
 
-func (c *Console) keys(ctx context.Context, q keysQuestion) (any, error) {
+func (c visit) keys(ctx context.Context, q keysQuestion) (any, error) {
 	at, err := revision(q.At)
 	if err != nil {
 		return nil, err
@@ -85,24 +70,28 @@ func (c *Console) keys(ctx context.Context, q keysQuestion) (any, error) {
 			return nil, fault{200, "This node does not know the revision of that moment. It keeps times for as long as the history."}
 		}
 	}
-	a, total, err := c.open(ctx, q.DB)
+	a, err := c.open(ctx, q.DB)
 	if err != nil {
 		return nil, err
 	}
 	defer a.close()
-	answer := &Keys{Total: total}
+	answer := &Keys{Total: a.total, Stale: a.stale, NoList: c.lacks("scan", "type")}
 	if at > 0 {
 		answer.At = strconv.FormatUint(at, 10)
 	}
-	if q.Find != "" && q.Cursor == "" {
-		if answer.Exact, err = a.exact(at, string(q.Find)); err != nil {
+	if q.Find != "" && q.Cursor == "" && c.may("type", string(q.Find)) {
+		if answer.Exact, err = a.exact(at, string(q.Find), c.may("history", string(q.Find))); err != nil {
 			return nil, err
 		}
+	}
+	if answer.NoList != "" {
+		return answer, nil
 	}
 	names, err := a.scan(at, pattern(string(q.Find)), q.Cursor, answer)
 	if err != nil {
 		return nil, err
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !c.may("type", name) })
 	answer.Lines = gather(names, literal(string(q.Find)))
 	if n := len(answer.Lines) - listedMax; n > 0 {
 		answer.Lines, answer.More = answer.Lines[:listedMax], n
@@ -121,14 +110,17 @@ func (c *Console) keys(ctx context.Context, q keysQuestion) (any, error) {
 	return answer, nil
 }
 
-// exact finds the key of that very name, or its last version if it was deleted.
-func (a *asker) exact(at uint64, name string) (*KeyLine, error) {
+// exact finds the key of that very name. With deleted, it also finds one that only the history has.
+func (a *asker) exact(at uint64, name string, deleted bool) (*KeyLine, error) {
 	t, err := a.at(at, "TYPE", name)
 	if err != nil {
 		return nil, err
 	}
 	if t.Text != "none" {
 		return &KeyLine{Name: piece(name, nameMax), Type: t.Text}, nil
+	}
+	if !deleted {
+		return nil, nil
 	}
 	last, err := a.do("HISTORY", name, "REV", "COUNT", "1")
 	if err != nil || len(last.List) == 0 {

@@ -130,7 +130,7 @@ func TestKeyAsksThePast(t *testing.T) {
 		"CONFIG GET history-max-age": wire([]any{"history-max-age", "600000"}), "HISTORY h REV WHO COUNT 2": history, "HISTORY h REV WHO COUNT 50": history,
 		"AT 8 TYPE h": "+hash\r\n", "AT 8 HGET h a": wire("1"),
 	}}
-	got, err := newConsole(t, n).key(t.Context(), keyQuestion{Key: "h"})
+	got, err := visit{newConsole(t, n), defaultUser}.key(t.Context(), keyQuestion{Key: "h"})
 	if err != nil {
 		t.Fatal(err)
 	}

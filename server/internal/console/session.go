@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
@@ -19,9 +20,12 @@ const (
 	hostsMax    = 1000        // whose last attempt is remembered
 )
 
-// session is one browser that has given the password, or one address where no password is set.
+const defaultUser = "default"
+
+// session is one browser that has logged in, or one address where no password is set.
 type session struct {
 	turn        chan struct{} // holds a value while a question is at work
+	user        string
 	proof       [sha256.Size]byte
 	began, used time.Time
 }
@@ -33,25 +37,27 @@ type sessions struct {
 	attempts map[string]time.Time // the last wrong password, by host
 }
 
-// session finds the session of a request.
+// protectedFrom tells whether protected mode keeps a request out. As on the client port, that goes for all users.
+func (c *Console) protectedFrom(r *http.Request) bool {
+	return c.node.Password(defaultUser) == "" && !c.node.Trusts(r.RemoteAddr)
+}
+
+// session finds the session of a request. A browser that has not logged in is the default user, if that needs no password.
 func (c *Console) session(r *http.Request) (*session, bool) {
 	now := time.Now()
-	password := c.node.Password()
-	if password == "" {
-		if !c.node.Trusts(r.RemoteAddr) {
-			return nil, false
+	if cookie, err := r.Cookie(cookieName(r)); err == nil {
+		if s, ok := c.sessions.find(cookie.Value, c.node.Password, now); ok {
+			return s, true
 		}
-		return c.sessions.open("host "+hostOf(r.RemoteAddr), password, now), true
 	}
-	cookie, err := r.Cookie(cookieName(r))
-	if err != nil {
+	if c.node.Password(defaultUser) != "" || !c.node.Trusts(r.RemoteAddr) {
 		return nil, false
 	}
-	return c.sessions.find(cookie.Value, password, now)
+	return c.sessions.open("host "+hostOf(r.RemoteAddr), defaultUser, "", now), true
 }
 
 // open returns the session id, and makes it if it is not there.
-func (l *sessions) open(id, password string, now time.Time) *session {
+func (l *sessions) open(id, user, password string, now time.Time) *session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.byID[id]
@@ -60,19 +66,19 @@ func (l *sessions) open(id, password string, now time.Time) *session {
 			l.byID = map[string]*session{}
 		}
 		l.prune(now)
-		s = &session{turn: make(chan struct{}, 1), proof: sha256.Sum256([]byte(password)), began: now}
+		s = &session{turn: make(chan struct{}, 1), user: user, proof: sha256.Sum256([]byte(password)), began: now}
 		l.byID[id] = s
 	}
 	s.used = now
 	return s
 }
 
-// find returns a session that has not ended. A new password ends all.
-func (l *sessions) find(id, password string, now time.Time) (*session, bool) {
+// find returns a session that has not ended. A change of its user's passwords ends it.
+func (l *sessions) find(id string, password func(user string) string, now time.Time) (*session, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.byID[id]
-	if s == nil || s.over(now) || s.proof != sha256.Sum256([]byte(password)) {
+	if s == nil || s.over(now) || s.proof != sha256.Sum256([]byte(password(s.user))) {
 		delete(l.byID, id)
 		return nil, false
 	}
@@ -121,30 +127,43 @@ func (l *sessions) forgive(host string) {
 	delete(l.attempts, host)
 }
 
-// login takes the password and gives a cookie.
+// login takes a user and a password, and gives a cookie.
 func (c *Console) login(w http.ResponseWriter, r *http.Request, asked []byte) {
-	var q struct{ Password string }
-	password := c.node.Password()
+	var q struct{ User, Password string }
+	err := json.Unmarshal(asked, &q)
+	user := cmp.Or(q.User, defaultUser)
+	password := c.node.Password(user) // before Admits, so that a change in between ends the session
 	switch {
-	case json.Unmarshal(asked, &q) != nil:
+	case err != nil:
 		c.reply(w, http.StatusBadRequest, nil, "the question is not what this version of the page asks: load it again")
 		return
-	case password == "":
+	case c.protectedFrom(r):
 		c.reply(w, http.StatusForbidden, nil, noPassword)
 		return
 	case !c.sessions.mayTry(hostOf(r.RemoteAddr), time.Now()):
 		c.reply(w, http.StatusTooManyRequests, nil, "Only one attempt a second is taken. Try again.")
 		return
-	case !c.node.Admits(q.Password):
+	case !c.node.Admits(user, q.Password):
 		c.node.WrongPassword(r.RemoteAddr)
-		c.reply(w, http.StatusForbidden, nil, "That is not the password.")
+		c.reply(w, http.StatusForbidden, nil, "That is not the password. Or the user does not exist, or is off.")
 		return
 	}
 	c.sessions.forgive(hostOf(r.RemoteAddr))
 	id := rand.Text()
-	c.sessions.open(id, password, time.Now())
+	c.sessions.open(id, user, password, time.Now())
 	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: id, Path: Path, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
 		MaxAge: int(sessionMax / time.Second)})
+	c.reply(w, http.StatusOK, true, "")
+}
+
+// logout ends the session of a browser.
+func (c *Console) logout(w http.ResponseWriter, r *http.Request) {
+	if cookie, err := r.Cookie(cookieName(r)); err == nil {
+		c.sessions.mu.Lock()
+		delete(c.sessions.byID, cookie.Value)
+		c.sessions.mu.Unlock()
+	}
+	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Path: Path, MaxAge: -1})
 	c.reply(w, http.StatusOK, true, "")
 }
 

@@ -34,7 +34,8 @@ type Slow struct {
 	Recent    int           `json:"recent"`    // entries of the chart
 	Entries   []SlowCommand `json:"entries"`   // the newest
 	Dots      []SlowDot     `json:"dots"`
-	Clients   []SlowClient  `json:"clients"` // by how many slow commands they sent, most first
+	Clients   []SlowClient  `json:"clients"`           // by the time of their slow commands, most first
+	NoUsage   string        `json:"nousage,omitempty"` // why the user gets no Usage
 	Usage     []Usage       `json:"usage"`
 	Missing   []string      `json:"missing"` // members that gave no answer
 	Lost      []Member      `json:"lost"`
@@ -62,10 +63,13 @@ type SlowDot struct {
 	Client string `json:"client"`
 }
 
-// SlowClient is a client with the number of its slow commands.
+// SlowClient is a client with the number and the time of its slow commands.
 type SlowClient struct {
 	Name  string `json:"name"`
 	Count int    `json:"count"`
+	Took  string `json:"took"`
+
+	us int64
 }
 
 // Usage is what a command took since each node was started, or since CONFIG RESETSTAT.
@@ -84,7 +88,10 @@ type Usage struct {
 // amongMembers is the command that members send each other.
 const amongMembers = "raft"
 
-func (c *Console) slow(ctx context.Context, _ struct{}) (any, error) {
+func (c visit) slow(ctx context.Context, _ struct{}) (any, error) {
+	if why := c.lacks("slowlog|get"); why != "" {
+		return &Slow{Title: "Slow commands are not shown.", Text: why}, nil
+	}
 	g, err := c.readGroup(ctx, spanShort)
 	if err != nil {
 		return nil, err
@@ -107,7 +114,9 @@ func (c *Console) slow(ctx context.Context, _ struct{}) (any, error) {
 	}
 	logs, usage := c.askSlow(ctx, own, g, s)
 	s.rank(logs, time.Now().Unix()-s.Span)
-	s.share(usage)
+	if s.NoUsage = c.lacks("info"); s.NoUsage == "" {
+		s.share(usage)
+	}
 	return s, nil
 }
 
@@ -120,7 +129,9 @@ func (c *Console) askSlow(ctx context.Context, own *asker, g *Group, s *Slow) (l
 	usage = map[string]*Usage{}
 	for _, m := range g.Members {
 		if !m.heard {
+			mu.Lock()
 			s.Lost, s.Missing = append(s.Lost, Member{Name: m.Name, Lost: m.Lost}), append(s.Missing, m.Name)
+			mu.Unlock()
 			continue
 		}
 		asked.Go(func() {
@@ -181,24 +192,23 @@ func readSlow(r client.Reply) (e SlowCommand, ok bool) {
 	return e, !strings.EqualFold(args[0].Text, amongMembers)
 }
 
-// rank sorts the entries, newest first, and writes the title: which client sent most of the recent ones.
+// rank sorts the entries, newest first, and writes the title: which client's recent ones took the most time.
 func (s *Slow) rank(logs []SlowCommand, since int64) {
 	slices.SortFunc(logs, func(a, b SlowCommand) int {
 		return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.Node, b.Node), cmp.Compare(b.id, a.id))
 	})
 	s.Total = len(logs)
 	s.Entries = logs[:min(len(logs), slowShown)]
-	clients, commands := map[string]int{}, map[string]int{}
-	recent := 0
+	recent, total := 0, int64(0)
 	for recent < len(logs) && logs[recent].At >= since {
-		clients[logs[recent].Client]++
+		total += logs[recent].us
 		recent++
 	}
 	s.Recent = recent
 	for _, e := range logs[:min(recent, dotsMax)] {
 		s.Dots = append(s.Dots, SlowDot{e.At, e.us, e.Client})
 	}
-	s.Clients = byCount(clients)
+	s.Clients = byTime(logs[:recent], func(e SlowCommand) string { return e.Client })
 	if recent == 0 {
 		s.Title = "No command was slow in the last 15 minutes"
 		if s.Threshold == "" {
@@ -207,29 +217,25 @@ func (s *Slow) rank(logs []SlowCommand, since int64) {
 		return
 	}
 	first := s.Clients[0]
-	var longest SlowCommand
-	for _, e := range logs[:recent] {
-		if e.Client == first.Name {
-			commands[e.name]++
-			if e.us > longest.us || longest.us == 0 {
-				longest = e
-			}
-		}
-	}
-	s.Title = fmt.Sprintf("%d of %d slow commands came from %s", first.Count, recent, first.Name)
+	its := slices.DeleteFunc(slices.Clone(logs[:recent]), func(e SlowCommand) bool { return e.Client != first.Name })
+	longest := slices.MaxFunc(its, func(a, b SlowCommand) int { return cmp.Compare(a.us, b.us) })
+	s.Title = fmt.Sprintf("%s of %s in slow commands came from %s", first.Took, took(time.Duration(total)*time.Microsecond), first.Name)
 	var said []string
-	for _, command := range byCount(commands) {
-		said = append(said, fmt.Sprintf("`%s` %d", command.Name, command.Count))
+	for _, command := range byTime(its, func(e SlowCommand) string { return e.name }) {
+		said = append(said, fmt.Sprintf("`%s` %s in %d %s", command.Name, command.Took, command.Count, oneOrMore(command.Count, "call", "calls")))
 	}
 	s.Text = strings.Join(said[:min(len(said), 5)], ", ") + ". The longest took " + longest.Took + ", at " + time.Unix(longest.At, 0).UTC().Format(time.TimeOnly) + "."
 }
 
-func byCount(counts map[string]int) (list []SlowClient) {
-	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		list = append(list, SlowClient{name, counts[name]})
+// byTime adds up the entries that have the same name, and returns the sums with the longest first.
+func byTime(entries []SlowCommand, name func(SlowCommand) string) []SlowClient {
+	sums := map[string]SlowClient{}
+	for _, e := range entries {
+		sum := sums[name(e)]
+		us := sum.us + e.us
+		sums[name(e)] = SlowClient{Name: name(e), Count: sum.Count + 1, Took: took(time.Duration(us) * time.Microsecond), us: us}
 	}
-	slices.SortStableFunc(list, func(a, b SlowClient) int { return cmp.Compare(b.Count, a.Count) })
-	return list
+	return slices.SortedFunc(maps.Values(sums), func(a, b SlowClient) int { return cmp.Or(cmp.Compare(b.us, a.us), strings.Compare(a.Name, b.Name)) })
 }
 
 // addUsage reads lines such as

@@ -31,10 +31,12 @@ type valueQuestion struct {
 
 // Value is the value of a key behind a write, and the one before it.
 type Value struct {
-	After  *View `json:"after"`
-	Before *View `json:"before,omitempty"`
-	Gone   bool  `json:"gone,omitempty"`  // the previous value is compacted
-	Large  bool  `json:"large,omitempty"` // too large to be shown as it was
+	Oldest string `json:"oldest,omitempty"` // set if the write is compacted: After is as of this revision, the oldest that can be read
+	Stale  bool   `json:"stale,omitempty"`  // there is no quorum
+	After  *View  `json:"after"`
+	Before *View  `json:"before,omitempty"`
+	Gone   bool   `json:"gone,omitempty"`  // the previous value is compacted
+	Large  bool   `json:"large,omitempty"` // too large to be shown as it was
 }
 
 // View is a part of a value.
@@ -47,12 +49,12 @@ type View struct {
 	Next  string     `json:"next,omitempty"`  // there is more
 }
 
-func (c *Console) value(ctx context.Context, q valueQuestion) (any, error) {
+func (c visit) value(ctx context.Context, q valueQuestion) (any, error) {
 	at, err := revision(q.At)
 	if err != nil {
 		return nil, err
 	}
-	a, _, err := c.open(ctx, q.DB)
+	a, err := c.open(ctx, q.DB)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +67,10 @@ func (c *Console) value(ctx context.Context, q valueQuestion) (any, error) {
 	if at > 0 && now.Large {
 		return &Value{Large: true}, nil
 	}
-	v := &Value{}
+	v := &Value{Stale: a.stale}
+	if at > 0 && at < a.compacted {
+		at, v.Oldest = a.compacted, strconv.FormatUint(a.compacted, 10)
+	}
 	if v.After, err = a.view(at, key, q.From); err != nil || at <= 1 {
 		return v, err
 	}
@@ -207,16 +212,16 @@ func (v *View) items(list []client.Reply, width int) {
 }
 
 // download sends a string as a file. The browser asks by a form, whose field q is the question in JSON.
-func (c *Console) download(ctx context.Context, w http.ResponseWriter, asked []byte) {
+func (c visit) download(ctx context.Context, w http.ResponseWriter, asked []byte) {
 	form, err := url.ParseQuery(string(asked))
 	if err != nil {
 		http.Error(w, "no question", http.StatusBadRequest)
 		return
 	}
-	var a *asker
+	var a *database
 	q, at, err := readDownload(form.Get("q"))
 	if err == nil {
-		a, _, err = c.open(ctx, q.DB)
+		a, err = c.open(ctx, q.DB)
 	}
 	if err != nil {
 		http.Error(w, plain(err), http.StatusBadRequest)
@@ -224,6 +229,9 @@ func (c *Console) download(ctx context.Context, w http.ResponseWriter, asked []b
 	}
 	defer a.close()
 	size, err := a.number(at, "STRLEN", string(q.Key))
+	if err == nil { // the user may be allowed to ask for the length alone
+		_, err = a.at(at, "GETRANGE", string(q.Key), "0", "0")
+	}
 	if err != nil {
 		http.Error(w, plain(err), http.StatusConflict)
 		return

@@ -9,7 +9,7 @@ import (
 
 // Verdict answers in a sentence whether the group works. Code in its texts stands between backticks.
 type Verdict struct {
-	State string `json:"state"` // ok, warn, bad or wait
+	State string `json:"state"` // ok, warn, bad, wait or note
 	Title string `json:"title"`
 	Text  string `json:"text"`
 	Help  []Help `json:"help"`
@@ -103,6 +103,44 @@ func alarmed(g *Group) (Verdict, bool) {
 		}
 	}
 	return Verdict{}, false
+}
+
+// mark sets the sign of a member, and names its worst trouble as its state. A member that answers may still refuse its clients.
+func (m *Member) mark(g *Group) {
+	has := func(name string) bool {
+		return slices.ContainsFunc(g.Alarms, func(a Alarm) bool { return a.Name == name && (a.Member == m.Name || name == "NOSPACE") })
+	}
+	switch {
+	case !m.Works:
+		m.Mark = "warn"
+	case !g.works:
+		m.Mark, m.State = "bad", "answers, without a quorum"
+	case has("CORRUPT"):
+		m.Mark, m.State = "bad", "differs from the others"
+	case has("NOSPACE"), has("FULLDISK"), has("NOMEMORY"), g.mostAreFull():
+		m.Mark, m.State = "bad", "refuses growing writes"
+	case has("FOREIGN"):
+		m.Mark, m.State = "bad", "is apart from its cluster"
+	case has("LOWDISK"):
+		m.Mark, m.State = "warn", "disk nearly full"
+	default:
+		m.Mark = "ok"
+	}
+}
+
+// mostAreFull tells whether the voters whose disks have room are no quorum. All members refuse growing writes then.
+func (g *Group) mostAreFull() bool {
+	voters, full := 0, 0
+	for _, m := range g.Members {
+		if m.Role == "learner" {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(g.Alarms, func(a Alarm) bool { return a.Name == "FULLDISK" && a.Member == m.Name }) {
+			full++
+		}
+	}
+	return voters-full <= voters/2
 }
 
 func withLoss(g *Group, silent []Member, tight bool, count string) Verdict {

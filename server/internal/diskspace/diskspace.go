@@ -50,6 +50,7 @@ type Disk struct {
 	Full func(full bool)
 
 	left atomic.Int64 // bytes that may be proposed before the next look
+	free atomic.Int64 // bytes that were free at the last look
 
 	mu   sync.Mutex // one look at a time
 	full bool
@@ -77,6 +78,7 @@ func (d *Disk) Check() {
 		d.left.Store(spendStep)
 		return
 	}
+	d.free.Store(free)
 	d.left.Store(max(spendStep, (free-reserve)/writeCost))
 	warn := LowFactor * reserve
 	if d.low.Load() {
@@ -91,6 +93,9 @@ func (d *Disk) Check() {
 
 // Low tells whether the disk will soon be full.
 func (d *Disk) Low() bool { return d.low.Load() }
+
+// LastFree returns what Free said at the last look. It does not wait for the disk.
+func (d *Disk) LastFree() int64 { return d.free.Load() }
 
 // Free returns how many bytes an unprivileged process may still write to the file system of dir.
 func Free(dir string) (int64, error) {

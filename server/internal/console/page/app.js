@@ -1,7 +1,7 @@
 // The frame of the page: which screen is open, when it asks again, and the keyboard.
 import { ask, NoSession, Unanswered } from './ask.js';
 import { drawAll } from './chart.js';
-import { clock, el, mark } from './dom.js';
+import { clock, el, mark, show as shown } from './dom.js';
 import { group } from './group.js';
 import * as keys from './keys.js';
 import { slow } from './slow.js';
@@ -74,9 +74,11 @@ function answered({ answer, state: found }) {
 	$('trouble').replaceChildren();
 	$('through').textContent = `read-only, through ${answer.node}`;
 	$('asof').textContent = `as of ${clock(answer.at, answer.at)} UTC`;
+	$('who').textContent = `${shown(answer.user)}: change user`;
+	$('who').hidden = false;
 	if (found) {
 		$('mark').replaceChildren(...(found === 'ok' ? [] : [mark(found)].filter(Boolean)));
-		document.title = `${found === 'ok' || found === 'wait' ? '' : '▲ '}Redoubt ${answer.node}`;
+		document.title = `${found === 'warn' || found === 'bad' ? '▲ ' : ''}Redoubt ${answer.node}`;
 	}
 }
 
@@ -93,12 +95,18 @@ function fail(error) {
 
 function login() {
 	state.turn++;
-	const field = el('input', { type: 'password', id: 'password', autocomplete: 'current-password', required: true });
+	clearTimeout(state.timer);
+	keys.forget();
+	main.removeAttribute('aria-busy');
+	$('trouble').replaceChildren();
+	$('who').hidden = true;
+	const user = el('input', { id: 'user', autocomplete: 'username', placeholder: 'default', autocapitalize: 'none', spellcheck: 'false' });
+	const field = el('input', { type: 'password', id: 'password', autocomplete: 'current-password' });
 	const said = el('p', { class: 'bad', role: 'alert' });
 	const enter = async event => {
 		event.preventDefault();
 		try {
-			await ask('login', { password: field.value });
+			await ask('login', { user: user.value, password: field.value });
 			show();
 		} catch (error) {
 			said.textContent = error instanceof Unanswered ? 'The node does not answer.' : error.message;
@@ -107,8 +115,8 @@ function login() {
 	};
 	const local = ['localhost', '127.0.0.1', '[::1]'].includes(location.hostname);
 	main.className = 'login';
-	main.replaceChildren(el('form', { submit: enter }, el('input', { name: 'username', autocomplete: 'username', value: 'default', hidden: true }),
-		el('label', { for: 'password' }, 'Password of the clients (', el('code', {}, 'requirepass'), ')'), field, el('button', {}, 'Open, read-only'), said,
+	main.replaceChildren(el('form', { submit: enter }, el('label', { for: 'user' }, 'User'), user,
+		el('label', { for: 'password' }, 'Password (', el('code', {}, 'requirepass'), ' for the default user)'), field, el('button', {}, 'Open, read-only'), said,
 		location.protocol === 'http:' && !local && el('p', { class: 'verdict warn' }, mark('warn'), ' This page came over plain HTTP: the password can be read on the way. Use a tunnel, such as ',
 			el('code', {}, `ssh -L ${location.port}:localhost:${location.port} ${location.hostname}`), '.')));
 	field.focus();
@@ -154,8 +162,9 @@ addEventListener('pointerdown', hold, true);
 addEventListener('resize', () => drawAll(main));
 document.addEventListener('visibilitychange', () => {
 	clearTimeout(state.timer);
-	if (!document.hidden && !state.paused && (state.failed || nameOf(place()) !== 'keys')) show(true);
+	if (!document.hidden && !state.paused && main.className !== 'login' && (state.failed || nameOf(place()) !== 'keys')) show(true);
 });
+$('who').addEventListener('click', () => ask('logout', {}).then(login, fail));
 $('pause').addEventListener('click', () => pause());
 $('shortcuts').checked = used();
 $('shortcuts').addEventListener('change', event => { try { localStorage.setItem('shortcuts', event.target.checked ? 'on' : 'off'); } catch { /* it holds until the page is closed */ } });

@@ -101,3 +101,12 @@ export function table(name, columns, rows) {
 }
 
 export const heading = (title, ...more) => el('h2', {}, title, more.length ? [' ', el('span', { class: 'dim' }, more)] : null);
+
+// unbroken keeps a short name on one line, where a table would squeeze its column. Only a long one is broken.
+export const unbroken = (...name) => el('span', { class: 'unbroken' }, name);
+
+// jointed lets the name of a key break behind its separators rather than within a word.
+export const jointed = text => text.split(/(?<=[:/._])/).map(part => [part, el('wbr')]);
+
+// withheld stands in place of a part that the user may not see.
+export const withheld = (title, why) => el('section', {}, heading(title), el('p', { class: 'dim' }, 'Not shown. ', sentence(why)));

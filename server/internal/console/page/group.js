@@ -1,7 +1,7 @@
 // The first screen: are reads and writes served, what may still fail, and what helps.
 import { ask } from './ask.js';
 import { chart, lines } from './chart.js';
-import { clock, el, grouped, heading, mark, sentence, table, verdict } from './dom.js';
+import { clock, el, grouped, heading, mark, sentence, table, unbroken, verdict, withheld } from './dom.js';
 
 export async function group(place) {
 	const long = place.has('long');
@@ -10,17 +10,16 @@ export async function group(place) {
 	const v = g.verdict;
 	const parts = [el('div', { class: 'top' }, verdict(v.state, sentence(v.title), sentence(v.text)),
 		v.help && el('dl', { class: 'help' }, v.help.map(h => el('div', {}, el('dt', {}, h.case), el('dd', {}, sentence(h.do))))))];
-	if (g.members) parts.push(members(g), charts(g, answer.at, long));
-	parts.push(el('div', { class: 'halves' }, g.members && alarms(g), log(g, answer)));
+	if (g.members) parts.push(members(g), g.nocharts ? withheld('Load', g.nocharts) : charts(g, answer.at, long));
+	parts.push(el('div', { class: 'halves' }, g.members && alarms(g), g.nolog ? withheld('Log', g.nolog) : log(g, answer)));
 	return { answer, state: v.state, parts };
 }
 
 function members(g) {
-	const columns = [['Node', 'node'], ['State', 'state'], ['Role'], ['Address', 'code'], ['Version'], ['Up', 'r'], ['Behind', 'r'], ['Disk sync', 'r'], ['Clients', 'r'], ['Memory', 'r'], ['Data on disk', 'r']];
-	const rows = g.members.map(m => {
-		const state = m.works ? 'ok' : 'warn';
-		return { cells: [m.name, el('span', { class: state }, mark(state), ' ', m.state), m.role, m.address, m.version, m.up, m.behind, m.sync, m.clients, m.memory, m.disk].map(c => c || '–') };
-	});
+	const columns = [['Node', 'node'], ['State', 'state'], ['Role'], ['Address', 'code'], ['Version'], ['Up', 'r'], ['Behind', 'r'], ['Disk sync', 'r'], ['Clients', 'r'], ['Memory', 'r'], ['Data on disk', 'r'], ['Disk free', 'r']];
+	const rows = g.members.map(m => ({
+		cells: [unbroken(m.name), el('span', { class: m.mark }, mark(m.mark), ' ', m.state), m.role, m.address && unbroken(m.address), m.version, m.up, m.behind, m.sync, m.clients, m.memory, m.disk, m.free].map(c => c || '–'),
+	}));
 	return el('section', {}, heading('Nodes', `group of ${g.members.length}, term ${g.term}, revision ${grouped(g.revision)}`), table('nodes', columns, rows));
 }
 

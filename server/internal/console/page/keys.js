@@ -1,11 +1,14 @@
 // The second screen: who changed this key, when, and what was it before.
 import { ask } from './ask.js';
 import { chart } from './chart.js';
-import { bytes, bytesOf, clock, el, grouped, heading, mark, piece, readable, same, sentence, show, span, table } from './dom.js';
+import { bytes, bytesOf, clock, el, grouped, heading, jointed, mark, piece, readable, same, sentence, show, span, table, unbroken, withheld } from './dom.js';
 import { valueOf } from './value.js';
 
 const kept = { list: null, key: null }; // the last answers, with what was asked
 let open = null; // what press works on: { names, name, writes, at }
+
+// forget drops the answers that another user got.
+export function forget() { kept.list = kept.key = null; }
 
 // nameIn reads a name from the address: text, or base64 for other bytes.
 const nameIn = p => p.has('key64') ? { b64: p.get('key64') } : p.has('key') ? p.get('key') : null;
@@ -46,14 +49,16 @@ export async function keys(p, again) {
 	const db = +p.get('db') || 0, name = nameIn(p);
 	open = { names: [], name, writes: [], at: p.get('at'), p };
 	const [answer, ...list] = await part(() => names(p, db, again));
-	let view = [el('p', { class: 'dim' }, 'Choose a key, or find one by its name.')];
+	let view = [answer.data?.stale && stale(answer), el('p', { class: 'dim' }, 'Choose a key, or find one by its name.')];
 	if (name !== null) [, ...view] = await part(() => key(p, db, name, answer, again));
 	const parts = [el('aside', { class: name === null ? '' : 'behind' }, name !== null && back(p, answer), finder(p, db), list), el('article', {}, view)];
 	return { answer, parts };
 }
 
+const stale = answer => el('p', { class: 'verdict warn stale' }, mark('warn'), el('b', {}, ' There is no quorum.'), ` This is what ${answer.node} last knew; there may be newer writes.`);
+
 function back(p, answer) {
-	return el('p', { class: 'phone' }, el('a', { href: link(p, { key: null, at: null }) }, `‹ ${grouped(answer.data?.total ?? '')} keys`));
+	return el('p', { class: 'phone' }, el('a', { href: link(p, { key: null, at: null }) }, answer.data?.total >= 0 ? `‹ ${grouped(answer.data.total)} keys` : '‹ Keys'));
 }
 
 function finder(p, db) {
@@ -80,12 +85,12 @@ async function names(p, db, again) {
 	const k = answer.data, lines = [k.exact, ...(k.lines ?? []).filter(l => !k.exact || !same(l.name.t, k.exact.name.t))].filter(Boolean);
 	open.names = lines.filter(l => !l.count && !l.name.size).map(l => l.name.t);
 	const item = l => {
-		const text = [el('span', { class: 'name' }, piece(l.name), l.count ? '*' : ''), el('span', { class: 'dim' }, l.count ? `${grouped(l.count)} ▸` : l.type)];
+		const text = [el('span', { class: 'name' }, l.name.size ? piece(l.name) : jointed(show(l.name.t)), l.count ? '*' : ''), el('span', { class: 'dim' }, l.count ? `${grouped(l.count)} ▸` : l.type)];
 		if (l.name.size) return el('li', {}, el('span', { title: 'The name is too long to be opened here.' }, text));
 		const href = l.count ? link(p, { find: typeof l.name.t === 'string' ? `${l.name.t}*` : null, key: null, at: null }) : link(p, { key: l.name.t, at: null });
 		return el('li', {}, el('a', { href, id: `key ${show(l.name.t)}`, 'aria-current': same(l.name.t, open.name) && !l.count }, text));
 	};
-	const looked = k.cursor ? `${grouped(k.looked)} of ${grouped(k.total)} keys of database ${db} were looked at.` : k.total === 1 ? `The one key of database ${db} was looked at.` : `All ${grouped(k.total)} keys of database ${db} were looked at.`;
+	const looked = k.nolist ? sentence(`Keys are not listed: give a whole name. ${k.nolist}`) : k.total < 0 ? '' : k.cursor ? `${grouped(k.looked)} of ${grouped(k.total)} keys of database ${db} were looked at.` : k.total === 1 ? `The one key of database ${db} was looked at.` : `All ${grouped(k.total)} keys of database ${db} were looked at.`;
 	return [answer, el('ul', { class: 'names' }, lines.map(item)), !lines.length && find && el('p', {}, 'No key is named or matches ', el('code', {}, readable(find)), '.'),
 		el('p', { class: 'dim' }, k.more > 0 && `${grouped(k.more)} more lines are left out: find by a longer name. `, looked, ' ',
 			k.cursor && el('a', { href: link(p, { cursor: k.cursor }) }, 'Look on'))];
@@ -93,7 +98,7 @@ async function names(p, db, again) {
 
 async function key(p, db, name, list, again) {
 	const before = p.get('before') ?? '';
-	const answer = await cached('key', 'key', { db, key: name, before }, again);
+	const answer = await cached('key', 'key', { db, key: name, before }, again || !p.has('at'));
 	const k = answer.data, writes = k.writes ?? [];
 	const at = p.get('at') ?? writes[0]?.rev ?? '';
 	const picked = writes.findIndex(w => w.rev === at), write = writes[picked], newest = picked === 0 && !before;
@@ -101,22 +106,23 @@ async function key(p, db, name, list, again) {
 	const exists = k.type !== 'none';
 	const size = k.type === 'string' ? bytes(k.size) : elements(k.type, k.size);
 	const about = exists ? `${k.type}, ${size}, ${k.ttl < 0 ? 'no expiry' : `expires in ${span(k.ttl / 1000)}`}, database ${db}` : `does not exist, database ${db}`;
-	const value = await part(() => valueOf(p, db, name, { at, write, newest, exists, large: k.large, link: change => link(p, change), step: steps(p, writes, picked) }));
+	const old = +at <= +k.compacted; // nothing is left to compare this write with
+	const value = await part(() => valueOf(p, db, name, { at: newest && old ? '' : at, newest, exists, large: k.large, link: change => link(p, change), step: steps(p, writes, picked) }));
 	const oldest = k.since ? ` of ${clock(k.since * 1000, answer.at)}` : '';
-	const gone = p.get('at') && +p.get('at') < +k.compacted && el('div', { class: 'verdict note' }, el('b', {}, `Revision ${grouped(p.get('at'))} is compacted. `),
-		`The oldest that can be read is ${grouped(k.compacted)}${oldest}. `, el('a', { class: 'button', href: link(p, { at: k.compacted }) }, 'Show that one'));
-	return [answer,
-		el('div', { class: 'title' }, el('h1', {}, el('code', {}, show(name)), ' ', el('span', { class: 'dim' }, about)), copies(name, k, at, newest, value[0])),
+	const gone = !newest && p.get('at') && +p.get('at') < +k.compacted && el('div', { class: 'verdict note' }, el('b', {}, `Revision ${grouped(p.get('at'))} is compacted. `),
+		`The oldest that can be read is ${grouped(k.compacted)}${oldest}, and the value is shown as of then.`);
+	return [answer, k.stale && stale(answer),
+		el('div', { class: 'title' }, el('h1', {}, el('code', {}, jointed(show(name))), ' ', el('span', { class: 'dim' }, about)), copies(name, k, at, newest, value[0])),
 		!newest && p.get('at') && el('p', { class: 'past' }, `This is revision ${grouped(at)}${write?.at ? `, of ${clock(write.at * 1000, answer.at)}` : ''}. `, el('a', { class: 'button', id: 'now', href: link(p, { at: null, before: null }) }, 'Back to now')),
-		gone, write && change(write, newest, answer.at), writes.length > 0 && strip(p, k, writes, at, answer.at),
-		el('div', { class: 'halves' }, past(p, k, writes, at, answer.at), el('section', { class: 'value' }, value.slice(1)))];
+		gone, write && change(write, newest ? `Last ${old || k.stale ? 'known ' : ''}change` : 'This change', answer.at), writes.length > 0 && strip(p, k, writes, at, answer.at),
+		el('div', { class: 'halves' }, k.nopast ? withheld('History', k.nopast) : past(p, k, writes, at, answer.at), el('section', { class: 'value' }, value.slice(1)))];
 }
 
 // change is the answer of the screen, in large type.
-function change(write, newest, now) {
+function change(write, title, now) {
 	const ago = write.at ? `, ${span(now / 1000 - write.at)} ago` : '';
 	const by = write.client && [el('b', {}, show(write.client)), write.node && ` through ${show(write.node)}`, write.at ? ' ' : ', '];
-	return el('div', { class: 'verdict change' }, el('p', { class: 'dim' }, `${newest ? 'Last change' : 'This change'}${ago}`), el('div', { class: 'large' }, changes(write, 4)),
+	return el('div', { class: 'verdict change' }, el('p', { class: 'dim' }, `${title}${ago}`), el('div', { class: 'large' }, changes(write, 4)),
 		el('p', {}, by, write.at ? `at ${clock(write.at * 1000, now)}, ` : '', `revision ${grouped(write.rev)}`));
 }
 
@@ -184,7 +190,7 @@ function past(p, k, writes, at, now) {
 	const rows = writes.map(w => {
 		const pick = text => el('a', { href: link(p, { at: w.rev }), id: `at-${w.rev}-${text === grouped(w.rev)}` }, text);
 		const revision = known && w.at ? grouped(w.rev) : pick(grouped(w.rev));
-		return { 'aria-current': w.rev === at, cells: [...(known ? [w.at ? pick(clock(w.at * 1000, now)) : '–'] : []), changes(w), ...(named ? [w.client ? show(w.client) : '–', w.node ? show(w.node) : ''] : []), revision] };
+		return { 'aria-current': w.rev === at, cells: [...(known ? [w.at ? pick(clock(w.at * 1000, now)) : '–'] : []), changes(w), ...(named ? [w.client ? unbroken(show(w.client)) : '–', w.node ? unbroken(show(w.node)) : ''] : []), revision] };
 	});
 	const count = `${writes.length} write${writes.length === 1 ? '' : 's'}, newest first`;
 	const keeps = k.kept ? `Kept for ${k.kept}${known ? '; times are exact to a second' : ''}.` : 'Kept without a limit of time.';

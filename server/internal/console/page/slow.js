@@ -1,7 +1,7 @@
 // The third screen: what is slow, since when, and whose it is.
 import { ask } from './ask.js';
 import { chart, dots } from './chart.js';
-import { clock, el, grouped, heading, piece, sentence, table, verdict } from './dom.js';
+import { clock, el, grouped, heading, piece, sentence, table, unbroken, verdict, withheld } from './dom.js';
 
 const coloured = 3; // clients with a colour of their own; the others are grey
 
@@ -15,11 +15,12 @@ export async function slow() {
 	const lost = (s.lost ?? []).map(m => ({ name: m.name, at: m.lost }));
 	const missing = s.missing?.length ? `all nodes but ${s.missing.join(', ')}` : 'all nodes';
 	const parts = [el('div', { class: 'top' }, verdict('note', sentence(s.title), sentence(s.text)))];
+	if (!s.span) return { answer, parts };
 	parts.push(el('section', {},
 		el('div', { class: 'legend' }, heading('Slow commands', `${s.threshold ? `over ${s.threshold}, ` : ''}last 15 minutes, ${missing}; one dot is one command`),
-			el('ul', {}, clients.slice(0, coloured).map(c => el('li', {}, dot(c.name), ` ${c.name} ${c.count}`)))),
+			el('ul', {}, clients.slice(0, coloured).map(c => el('li', {}, dot(c.name), ` ${c.name} ${c.took}`)))),
 		chart(dots({ from, to: answer.at, list: (s.dots ?? []).map(d => ({ at: d.at * 1000, us: d.us, colour: of(d.client) })), lost }), `${s.recent} slow commands by time and duration`)));
-	parts.push(el('div', { class: 'halves' }, log(s, answer.at, dot), usage(s)));
+	parts.push(el('div', { class: 'halves' }, log(s, answer.at, dot), s.nousage ? withheld('Where the time goes', s.nousage) : usage(s)));
 	return { answer, parts };
 }
 
@@ -28,7 +29,7 @@ function log(s, now, dot) {
 	const columns = [['Time', 'time'], ['Took', 'took r'], ['Command', 'command code'], ['Client', 'client'], ['Node', 'through']];
 	const rows = list.map(e => {
 		const [figure, unit] = e.took.split(' ');
-		return { cells: [clock(e.at * 1000, now), [el('b', {}, figure), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', piece(a)]), e.more && ` … ${e.more} more`], [dot(e.client), ` ${e.client}`], e.node] };
+		return { cells: [clock(e.at * 1000, now), [el('b', {}, figure), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', piece(a)]), e.more && ` … ${e.more} more`], unbroken(dot(e.client), ` ${e.client}`), unbroken(e.node)] };
 	});
 	return el('section', {}, heading('Slow log', s.total > list.length ? `newest ${list.length} of ${s.total}` : `${s.total}, newest first`),
 		list.length ? table('slow', columns, rows) : el('p', { class: 'dim' }, 'It is empty.'));

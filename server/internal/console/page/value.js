@@ -1,6 +1,6 @@
 // What a key holds, beside what it held before the write that is picked.
 import { ask } from './ask.js';
-import { bytes, bytesOf, el, grouped, heading, piece, readable, same } from './dom.js';
+import { bytes, bytesOf, el, grouped, heading, piece, readable, same, unbroken } from './dom.js';
 
 export async function valueOf(p, db, key, { at, newest, exists, large, link, step }) {
 	const title = el('div', { class: 'title' }, el('h2', {}, 'Value'), el('div', { class: 'buttons' }, button('‹ Older', step.older, 'older'), button('Newer ›', step.newer, 'newer')));
@@ -10,14 +10,16 @@ export async function valueOf(p, db, key, { at, newest, exists, large, link, ste
 	const answer = await ask('value', { db, key, at: alone ? '' : at, from });
 	const v = answer.data;
 	const before = v.before?.type === 'none' ? null : v.before, after = v.after?.type === 'none' ? null : v.after;
-	const body = after?.text || before?.text ? texts(before, after, at, alone) : elements(before, after, at, alone, v.gone);
+	const present = alone && (v.stale ? 'Last known' : 'Now');
+	at = v.oldest ?? at;
+	const body = after?.text || before?.text ? texts(before, after, at, present) : elements(before, after, at, present, v.gone);
 	const more = after && [
 		after.next && el('a', { class: 'button', id: 'next', href: link({ from: after.next }) }, after.text ? 'Next 4 kB' : `Next ${after.items?.length ?? ''}`),
 		from && el('a', { class: 'button', href: link({ from: null }) }, 'From the beginning'),
 		['list', 'zset'].includes(after.type) && after.size > 100 && place(link, after),
 		after.text && after.size > 0 && download(db, key, alone ? '' : at)];
 	const notes = [v.gone && 'What was before is compacted.', large && 'Too large to be shown as it was; its history can be read.',
-		newest && exists && !large && 'No write since: this is the value now.'].filter(Boolean);
+		newest && exists && !large && !v.stale && (alone ? 'This is the value now.' : 'No write since: this is the value now.')].filter(Boolean);
 	return [answer, title, body, el('div', { class: 'more' }, more), notes.length > 0 && el('p', { class: 'dim' }, notes.join(' '))];
 }
 
@@ -33,11 +35,12 @@ function download(db, key, at) {
 	return el('form', { method: 'post', action: 'download' }, el('input', { type: 'hidden', name: 'q', value: JSON.stringify({ db, key, at }) }), el('button', {}, 'Download'));
 }
 
-function texts(before, after, at, alone) {
+// present is the title of a value that is shown alone, and false for one beside the value before it.
+function texts(before, after, at, present) {
 	const text = view => view?.text ? view.text.t : null;
 	const a = text(before), b = text(after);
 	const one = (view, other, title, tag) => view && [heading(title, bytes(view.size)), view.text ? shown(view, other, tag) : el('p', {}, `a ${view.type}`)];
-	if (alone) return one(after, null, 'Now', 'ins');
+	if (present) return one(after, null, present, 'ins');
 	return [one(after, a, `After, ${grouped(at)}`, 'ins'), same(a, b) ? null : one(before, b, `Before, ${grouped(at - 1)}`, 'del')];
 }
 
@@ -85,10 +88,10 @@ export function layOut(text) {
 }
 
 // elements lists what both sides hold in one table, and marks what differs.
-function elements(before, after, at, alone, gone) {
+function elements(before, after, at, present, gone) {
 	const old = before?.items ?? [], now = after?.items ?? [], type = after?.type ?? before?.type;
 	const place = type === 'list', wide = ['hash', 'zset', 'stream'].includes(type);
-	const both = !alone && !gone && before;
+	const both = !present && !gone && before;
 	const head = { hash: 'Field', zset: 'Member', set: 'Member', stream: 'Id', list: 'Item' }[type];
 	const name = (row, view, i) => place ? grouped((view?.from ?? 0) + i) : row[0];
 	const rows = new Map();
@@ -102,11 +105,11 @@ function elements(before, after, at, alone, gone) {
 	const cell = (value, tag, marked) => el('td', { role: 'cell', class: 'code' }, value ? marked ? el(tag, {}, piece(value)) : piece(value) : el('span', { class: 'dim' }, '–'));
 	const body = [...rows.values()].map(r => {
 		const differs = both && !same(r.before, r.after);
-		return el('tr', { role: 'row', 'aria-current': differs }, (wide || place) && el('td', { role: 'rowheader', class: 'code' }, place ? r.name : piece(r.name)),
+		return el('tr', { role: 'row', 'aria-current': differs }, (wide || place) && el('td', { role: 'rowheader', class: 'code' }, place ? r.name : unbroken(piece(r.name))),
 			both && cell(r.before, 'del', differs), cell(r.after, 'ins', differs));
 	});
 	if (type === 'hash') body.sort((x, y) => x.textContent < y.textContent ? -1 : 1);
-	const titles = [(wide || place) && head, both && `Before, ${grouped(at - 1)}`, alone ? wide || place ? 'Value' : head : `After, ${grouped(at)}`].filter(Boolean);
+	const titles = [(wide || place) && head, both && `Before, ${grouped(at - 1)}`, present ? wide || place ? 'Value' : head : `After, ${grouped(at)}`].filter(Boolean);
 	if (!body.length) return el('p', { class: 'dim' }, 'There is none.');
 	return el('table', { role: 'table', class: 'elements', 'aria-label': 'Value' }, el('thead', { role: 'rowgroup' }, el('tr', { role: 'row' }, titles.map(t => el('th', { role: 'columnheader', scope: 'col' }, t)))),
 		el('tbody', { role: 'rowgroup' }, body));
