@@ -54,7 +54,7 @@ var mayImport = map[string]string{
 	// The parts of a node that know no connection.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
-	"backup": "replica sm command mvcc resp internal/client internal/datadir",
+	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 
 	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"members/alarm":    "",
