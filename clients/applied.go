@@ -101,7 +101,7 @@ func (svc *Service) said(list []keyspace.Message, lost int) {
 
 // scriptDenied is noteDenials for a script that ran from the log. Apply calls it.
 func (svc *Service) scriptDenied(op *sm.LocalOp, denials []command.Denial) {
-	if s, ok := op.Owner.(*Session); ok {
+	if s := sessionOf(op.Owner); s != nil {
 		s.noteDenials(&command.Caller{Denials: denials})
 	}
 }

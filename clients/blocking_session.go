@@ -17,19 +17,21 @@ const behindMax = 1024
 // waiter is the command of a blocked client. The fields of the first group are set before the first try. Later only args may change: XREAD
 // replaces the id $ by the last id of the stream.
 type waiter struct {
-	s      *Session
-	e      *entry
-	args   [][]byte
-	proto  resp.Protocol
-	db     uint32
-	keys   []string
-	typ    mvcc.Type // the type of keys that can serve the command
-	group  string    // XREADGROUP: the consumer group
-	reads  bool      // the command removes nothing from its keys: see blocking_reads.go
-	claims bool      // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_groups.go
-	cache  *cache    // the client's cache, if it keeps the reply; else nil
-	least  int       // the fewest elements that the command takes
-	most   int       // the most elements that the command takes
+	s        *Session
+	e        *entry
+	args     [][]byte
+	sent     [][]byte // args as the client sent them
+	patterns [][]byte // of the keys whose changes it waits for, if it reads the log of changes
+	proto    resp.Protocol
+	db       uint32
+	keys     []string
+	typ      mvcc.Type // the type of keys that can serve the command
+	group    string    // XREADGROUP: the consumer group
+	reads    bool      // the command removes nothing from its keys: see blocking_reads.go
+	claims   bool      // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_groups.go
+	cache    *cache    // the client's cache, if it keeps the reply; else nil
+	least    int       // the fewest elements that the command takes
+	most     int       // the most elements that the command takes
 
 	// waiters.mu guards the fields of this group.
 	listed   bool    // the client is in the lines of its keys
@@ -68,7 +70,7 @@ func (s *Session) block(e *entry, args [][]byte) {
 // newWaiter makes the session wait for a command, and starts the timer of the command's timeout.
 func (s *Session) newWaiter(e *entry, args [][]byte) *waiter {
 	own := argv.Clone(args)
-	b := &waiter{s: s, e: e, args: own, proto: s.proto, db: s.db, typ: waitTypes(e)[0]}
+	b := &waiter{s: s, e: e, args: own, sent: own, proto: s.proto, db: s.db, typ: waitTypes(e)[0]}
 	for _, key := range e.WaitKeys(own) {
 		b.keys = append(b.keys, string(key))
 	}
@@ -101,6 +103,10 @@ func (l *loop) stageTries(tries []try) {
 		t := tries[i]
 		if w.isGone(t.b) {
 			continue // forget has the next client of the line tried instead
+		}
+		if !t.b.allowed() { // the write that serves it was applied right behind the change of its user
+			t.b.s.loop.post(func() { t.b.answer(resp.Raw(t.b.refusal())) })
+			continue
 		}
 		l.stageTry(t.b, t.b.e.WaitFor(t.b.args, []byte(t.id.key)), true)
 		certain := 1
@@ -224,6 +230,9 @@ func (b *waiter) finish(reply []byte, rev uint64, ended bool) {
 	b.forget(ended)
 	if s.closed {
 		return
+	}
+	if (b.reads || b.follows != nil) && !ended && !b.allowed() { // its read was under way when the user changed
+		reply = b.refusal()
 	}
 	s.blocked = nil
 	s.lastRev = max(s.lastRev, rev)

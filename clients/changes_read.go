@@ -66,6 +66,7 @@ func readChangeLog(s *Session, args [][]byte) resp.Value {
 	}
 	l, f := s.svc.changes, &changeFollower{s: s}
 	f.q = watch.Ask(f, asked.Count, s.proto)
+	var patterns [][]byte
 	for i, key := range asked.Keys {
 		if !watch.IsName(key) {
 			return errChangesMixed
@@ -78,6 +79,7 @@ func readChangeLog(s *Session, args [][]byte) resp.Value {
 			return command.ErrorReply(err)
 		}
 		f.q.Add(name, key)
+		patterns = append(patterns, name.Pattern())
 	}
 	first := func() error { return l.First(f.q, asked.IDs, s.stale) }
 	if !asked.Blocks {
@@ -92,7 +94,7 @@ func readChangeLog(s *Session, args [][]byte) resp.Value {
 		})
 	}
 	f.b = s.newWaiter(s.info.command.Load(), args)
-	f.b.follows = f.q
+	f.b.follows, f.b.patterns = f.q, patterns
 	if l.Resumes(f.q, asked.IDs) {
 		f.b.counts()
 		l.Wait(f.q)

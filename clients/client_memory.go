@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 	"sync"
@@ -12,6 +13,9 @@ import (
 
 // This file measures the memory of each client. While all clients together take more than maxmemory-clients, it closes the largest ones.
 //
+// Without maxmemory-clients there is a last resort, since clients that read nothing are harmless one by one and would together end the process. It
+// closes only large clients, and always leaves one of them: a single client has limits of its own.
+//
 // A session is measured on its loop, after it has read input and after its replies were written. That adds up a few numbers that the session has
 // anyway. The lock is taken only if the sum has changed.
 
@@ -22,6 +26,10 @@ const (
 	subscriptionBytes = 160
 	// clientsMemoryMin replaces any smaller maxmemory-clients, with which no client could use the node.
 	clientsMemoryMin = 128 << 10
+	// lastResortShare: without maxmemory-clients, clients may take 1/lastResortShare of this node's memory.
+	lastResortShare = 4
+	// largeClientBytes is more than a client takes that has nothing unread or unfinished.
+	largeClientBytes = 4 * bufferKeepMax
 )
 
 // A client's class is the lowest power of two above its memory, as in Redis.
@@ -37,11 +45,12 @@ func clientClass(bytes int64) int {
 
 // clientMemory adds up the memory of all clients, and chooses the clients to close.
 type clientMemory struct {
-	mu      sync.Mutex // no other lock is taken while it is held
-	limit   int64      // 0 is no limit
-	total   int64
-	over    bool // above the limit, and no client is left that may be closed
-	classes [clientClasses]clientLine
+	mu         sync.Mutex // no other lock is taken while it is held
+	limit      int64      // 0 is no limit
+	lastResort bool       // limit is not that of maxmemory-clients
+	total      int64
+	over       bool // above the limit, and no client is left that may be closed
+	classes    [clientClasses]clientLine
 }
 
 // clientLine lists the clients of one class that may be closed, in the order in which they entered the class.
@@ -68,7 +77,11 @@ func (s *Session) memory() int64 {
 		n += s.multi.memory()
 	}
 	n += s.executing + s.late.bytes + s.watchedBytes + cap(s.watched)*int(unsafe.Sizeof(sm.Guard{}))
-	return int64(n + s.subs.bytes)
+	if s.cache != nil {
+		_, bytes := s.cache.Size()
+		n += bytes
+	}
+	return int64(n + s.subs.bytes + cap(s.subs.heard))
 }
 
 // memory returns the memory of the queued commands: their bytes, and the slices that hold them.
@@ -183,22 +196,30 @@ func (c *clientMemory) largest() (e eviction) {
 		return e
 	}
 	for class := clientClasses - 1; class >= 0; class-- {
-		for line := &c.classes[class]; line.first != nil && c.total >= c.limit; {
+		for line := &c.classes[class]; line.first != nil && c.total >= c.limit && (!c.lastResort || c.large() > 1); {
 			e.victims = append(e.victims, line.first)
 			c.drop(line.first)
 		}
 	}
 	was := c.over
 	c.over = c.total >= c.limit
-	e.exhausted = c.over && !was
+	e.exhausted = c.over && !was && !c.lastResort
 	return e
 }
 
-// setLimit sets the limit, and returns the clients to close for it. 0 is no limit.
-func (c *clientMemory) setLimit(limit int64) eviction {
+// large returns how many clients that may be closed take largeClientBytes or more. The caller holds mu.
+func (c *clientMemory) large() (n int) {
+	for _, line := range c.classes[clientClass(largeClientBytes):] {
+		n += line.clients
+	}
+	return n
+}
+
+// setLimit sets the limit, and returns the clients to close for it. If limit is 0, lastResort counts; if both are, there is no limit.
+func (c *clientMemory) setLimit(limit, lastResort int64) eviction {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.limit = limit
+	c.limit, c.lastResort = cmp.Or(limit, lastResort), limit == 0
 	return c.largest()
 }
 

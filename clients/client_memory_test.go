@@ -212,3 +212,25 @@ func judgeClientMemory(t *testing.T, c *clientMemory, left []*Session, e evictio
 		t.Errorf("%d bytes are left, limit %d", total, c.limit)
 	}
 }
+
+// TestClientsThatReadNothing: without maxmemory-clients they are closed before they take the node's memory. One of them stays, and so do small clients.
+func TestClientsThatReadNothing(t *testing.T) {
+	n := startNode(t)
+	c := n.dial(t)
+	if got, want := n.clientMemory.limit, n.memory/lastResortShare; got != want {
+		t.Errorf("clients may take %d bytes, want %d", got, want)
+	}
+	c.Want("SETRANGE big 999999 x", "(integer) 1000000")
+	n.clientMemory.setLimit(0, 1<<20)
+	for range 4 {
+		deaf := n.wire(t)
+		for range 40 {
+			deaf.Append("GET", "big")
+		}
+		deaf.Send("PING")
+	}
+	talk.Until(t, "three are closed", func() bool { return c.Field("stats", "evicted_clients") >= 3 })
+	if got := c.Field("clients", "connected_clients"); got != 2 {
+		t.Errorf("%d clients are left, want 2", got)
+	}
+}

@@ -1,7 +1,7 @@
 package clients
 
 import (
-	"slices"
+	"strconv"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
@@ -79,13 +79,29 @@ func (o *trackingOptions) refusal(c *cache) resp.Value {
 	case c != nil && (o.optIn && c.opt == optOut || o.optOut && c.opt == optIn):
 		return errOptMode
 	}
+	return o.refusePrefixes(c)
+}
+
+// prefixesMax bounds the prefixes of one client. Writes wait while they are added or removed, which takes about a microsecond for each.
+const prefixesMax = 100_000
+
+func (o *trackingOptions) refusePrefixes(c *cache) resp.Value {
+	before := 0
+	if c != nil {
+		before, _ = c.Size()
+	}
+	if before+len(o.prefixes) > prefixesMax {
+		return resp.Error("ERR a client may track " + strconv.Itoa(prefixesMax) + " prefixes at most: use shorter ones, or tracking without BCAST")
+	}
+	overlaps := interest.Overlapping(o.prefixes)
 	for i, prefix := range o.prefixes {
 		if c != nil {
-			if other, found := interest.Overlap(prefix, c.Prefixes()); found {
+			if other, found := c.Overlap(prefix); found {
 				return overlapping(prefix, "an existing", other)
 			}
 		}
-		if other, found := interest.Overlap(prefix, o.prefixes[i+1:]); found {
+		if overlaps[prefix] {
+			other, _ := interest.Overlap(prefix, o.prefixes[i+1:])
 			return overlapping(prefix, "another provided", other)
 		}
 	}
@@ -189,7 +205,7 @@ func clientTrackingInfo(s *Session, _ [][]byte) resp.Value {
 		flag("caching-no", c.next == choseNo)
 		flag("noloop", c.NoLoop())
 		flag("broken_redirect", c.broken)
-		for _, prefix := range slices.Sorted(slices.Values(c.Prefixes())) {
+		for _, prefix := range c.Prefixes() {
 			prefixes = append(prefixes, resp.BulkString(prefix))
 		}
 	}

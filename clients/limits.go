@@ -40,7 +40,7 @@ func (svc *Service) applyConf([]string) {
 		PubSub:  view.OutputLimit("pubsub"),
 	})
 	svc.stats.Slow.Configure(time.Duration(view.Int("slowlog-log-slower-than"))*time.Microsecond, view.Int("slowlog-max-len"))
-	svc.evictClients(svc.clientMemory.setLimit(clientsMemory(view)), nil)
+	svc.evictClients(svc.clientMemory.setLimit(clientsMemory(view), svc.memory/lastResortShare), nil)
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.histograms.Store(view.Bool("latency-tracking"))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))

@@ -247,6 +247,11 @@ func (s *Session) announce(n interest.Notice[*Session]) {
 	if c == nil || c.Cache != n.To {
 		return
 	}
+	if n.Keys != nil {
+		if n.Keys = s.known(n.Keys); len(n.Keys) == 0 {
+			return
+		}
+	}
 	if c.redirect == 0 {
 		s.hearInvalid(n.Keys, false)
 		return

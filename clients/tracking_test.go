@@ -250,3 +250,61 @@ func TestCachesAreBounded(t *testing.T) {
 		t.Errorf("%d keys are left without a client", got)
 	}
 }
+
+func TestManyPrefixes(t *testing.T) {
+	n := startNode(t)
+	options := []string{"BCAST"}
+	for i := range prefixesMax - 1 {
+		options = append(options, "PREFIX", fmt.Sprintf("p%06d", i))
+	}
+	c := n.caching(t, options...)
+	c.lines("CLIENT TRACKING ON BCAST PREFIX p0000071", "CLIENT TRACKING ON BCAST PREFIX q", "CLIENT TRACKING ON BCAST PREFIX r")
+	c.gets("existing prefix 'p000007'", "OK", "prefixes at most")
+	n.dial(t).Want("SET p000123x v", "OK")
+	c.gets("p000123x")
+	c.lines("CLIENT TRACKING OFF")
+	c.gets("OK")
+}
+
+// told returns the keys that the client hears of until a later write of its own is answered.
+func (c *cachingClient) told() (keys string) {
+	c.T.Helper()
+	for range 2 { // a message may wait for the reply to a pending write
+		c.Send("SET", "unrelated", "v")
+		for r, err := c.Read(); r.Kind != '+'; r, err = c.Read() {
+			if err != nil {
+				c.T.Fatal(err)
+			}
+			keys += r.Elems[1].String()
+		}
+	}
+	return keys
+}
+
+// TestNoLoopHearsOfExpiry: a key that the client's own command finds expired was not changed by that client.
+func TestNoLoopHearsOfExpiry(t *testing.T) {
+	n := startNode(t)
+	c, w := n.caching(t, "NOLOOP"), n.dial(t)
+	w.Want("DEBUG SET-ACTIVE-EXPIRE 0", "OK")
+	c.lines("SET a 1 PX 20", "GET a")
+	c.reply()
+	c.kept["a"] = c.reply().String()
+	due := n.clock.Estimate() + 25
+	talk.Until(t, "it is due", func() bool { return n.clock.Estimate() > due })
+	c.lines("INCR a")
+	c.reply()
+	if told := c.told(); len(c.kept) > 0 && told != `["a"]` {
+		t.Errorf("the client heard of %q, and keeps the expired key", told)
+	}
+}
+
+func TestCachingCoversATransaction(t *testing.T) {
+	n := startNode(t)
+	c := n.caching(t, "OPTIN")
+	c.lines("CLIENT CACHING YES", "MULTI", "GET a", "GET b", "EXEC", "GET c")
+	c.gets("OK", "OK", "QUEUED", "QUEUED", "nil", "nil")
+	n.dial(t).Want("MSET a 1 b 1 c 1", "OK")
+	if got := c.told(); got != `["a"]["b"]` {
+		t.Errorf("the client heard of %s, want a and b", got)
+	}
+}

@@ -2,7 +2,6 @@ package clients
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/accounts"
@@ -35,47 +34,6 @@ func (svc *Service) newUsers() *accounts.Users {
 // usersInForce reports whether the group can have users: all members must run a version that supports them.
 func (svc *Service) usersInForce() bool {
 	return svc.machine != nil && svc.machine.Semantics() >= uint64(keyspace.SemanticsOfUsers)
-}
-
-func (svc *Service) reviewSessions(names []string) {
-	starting := svc.node.Loading.Load()
-	for _, l := range svc.loops {
-		l.post(func() { l.reviewSessions(names, starting) })
-	}
-}
-
-// reviewSessions applies a change of users to the sessions of this loop. names lists the changed users. A session is closed if its user was removed,
-// or may not have one of the session's subscriptions any more. Other permissions need no review, since the next command checks them.
-//
-// If the default user needs no password any more, sessions that have not logged in get the default user. While the node starts, clients may have
-// connected without a password before the node had the group's users. If the group demands a password, these sessions have to log in now.
-func (l *loop) reviewSessions(names []string, starting bool) {
-	open := l.svc.users.Open()
-	for _, s := range l.sessions {
-		switch a := s.user(); {
-		case open && !s.authenticated, !open && starting && s.unasked:
-			s.logOut()
-		case a.User() == nil && a != l.svc.users.Stranger, slices.Contains(names, a.Name) && !s.mayHear():
-			if s.changesUsers { // a command of this session made the change: its reply must leave first
-				s.expelled = true
-			} else {
-				s.close()
-			}
-		}
-	}
-}
-
-// mayHear reports whether the session's user may have all of its subscriptions.
-func (s *Session) mayHear() bool {
-	rights := s.rights()
-	for kind := range hearings {
-		for name := range s.subs.names[kind] {
-			if rights != nil && !rights.Hears([]byte(name), kind == byPattern) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // user returns the account for which the session runs its commands. Any goroutine may ask.

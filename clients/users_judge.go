@@ -10,7 +10,10 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-var noAuth = resp.Error("NOAUTH Authentication required.")
+var (
+	noAuth       = resp.Error("NOAUTH Authentication required.")
+	errKeyDenied = resp.Error("NOPERM this user has no permissions to access one of the keys used as arguments")
+)
 
 // usesAtOnce is the number of keys and channels of a command that are checked without an allocation.
 const usesAtOnce = 8
@@ -42,7 +45,7 @@ func (s *Session) forbids(rights *acl.Rights, e *entry, args [][]byte) resp.Valu
 	s.noteDenial(v.Missing, object)
 	switch v.Missing {
 	case acl.KeyPermission:
-		return resp.Error("NOPERM this user has no permissions to access one of the keys used as arguments")
+		return errKeyDenied
 	case acl.ChannelPermission:
 		return resp.Error("NOPERM this user has no permissions to access one of the channels used as arguments")
 	}

@@ -18,7 +18,7 @@ func memoryDirectives() []Directive {
 		{Name: "proto-max-bulk-len", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "512mb", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Largest argument of a command, and largest string."},
 		{Name: "maxmemory-clients", Kind: MemoryShare, Min: -100, Max: math.MaxInt64, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Memory that all clients together may take, in bytes or as a percentage of maxmemory. Beyond it the connections that take the most are closed. 0 sets no limit, and less than 128kb counts as 128kb."},
+			Summary: "Memory that all clients together may take, in bytes or as a percentage of maxmemory. Beyond it the connections that take the most are closed. With 0, clients above 256kb are closed only when all take a quarter of the memory that the process may use, and never the last of them. Less than 128kb counts as 128kb."},
 		{Name: "tracking-table-max-keys", Kind: Integer, Max: math.MaxInt64, Default: "1000000", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Keys that this node remembers for the caches of clients (CLIENT TRACKING); beyond it, clients are told to drop some. 0 sets no limit."},
 		{Name: "maxmemory", Kind: Memory, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,

@@ -181,9 +181,7 @@ func (u *Users) Follow(changed []keyspace.User, all bool) {
 				u.Log.Warn("A user's line is of a newer version, and the user may do nothing on this node", "user", c.Name, "err", err)
 				user = &acl.User{Name: c.Name}
 			}
-			before := u.Find(c.Name)
-			narrower := before != nil && !hearsAll(before)
-			if u.put(user); narrower || !hearsAll(u.Find(c.Name)) {
+			if u.put(user); u.Find(c.Name).Rights() != nil {
 				concerned = append(concerned, c.Name)
 			}
 		}
@@ -207,10 +205,4 @@ func (u *Users) andGone(list []keyspace.User) []keyspace.User {
 		}
 	}
 	return list
-}
-
-// hearsAll tells whether a user may hear all channels.
-func hearsAll(a *Account) bool {
-	r := a.Rights()
-	return r == nil || r.Hears([]byte("*"), true)
 }

@@ -2,9 +2,10 @@ package interest
 
 import (
 	"bytes"
-	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/google/btree"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -34,8 +35,14 @@ type Cache[O comparable] struct {
 	// Only the owner's goroutine changes these fields, and it holds Caches.mu while it does so. It reads them without the lock.
 	broadcast bool // the client is notified of all keys with its prefixes, whether it has read them or not
 	noLoop    bool // the client is not notified of its own writes
-	prefixes  []string
+	prefixes  *btree.BTreeG[string]
+	bytes     int // memory of the prefixes
 }
+
+const (
+	prefixBytes    = 200 // memory of a prefix without its text, about
+	prefixesDegree = 16
+)
 
 // Notice tells one client that keys have changed.
 type Notice[O comparable] struct {
@@ -64,7 +71,7 @@ func (c *Caches[O]) Join(owner O) *Cache[O] {
 		c.byID, c.ids = map[Client]*Cache[O]{}, map[O]Client{}
 	}
 	c.made++
-	own := &Cache[O]{Owner: owner, id: c.made}
+	own := &Cache[O]{Owner: owner, id: c.made, prefixes: btree.NewOrderedG[string](prefixesDegree)}
 	c.byID[own.id], c.ids[owner] = own, own.id
 	c.keys.Join(own.id)
 	c.on.Add(1)
@@ -77,27 +84,50 @@ func (c *Caches[O]) Set(own *Cache[O], broadcast, noLoop bool, prefixes []string
 	defer c.mu.Unlock()
 	own.broadcast, own.noLoop = broadcast, noLoop
 	for _, prefix := range prefixes {
-		if !slices.Contains(own.prefixes, prefix) {
-			own.prefixes = append(own.prefixes, prefix)
+		if _, there := own.prefixes.ReplaceOrInsert(prefix); !there {
+			own.bytes += prefixBytes + len(prefix)
 			c.prefixes.Add(own.id, prefix)
 		}
 	}
 }
 
-// Broadcast reports whether the client is notified of all keys with its prefixes. Only the owner's goroutine may call Broadcast, NoLoop and Prefixes.
+// Broadcast reports whether the client is notified of all keys with its prefixes. Only the owner's goroutine may call the methods of a Cache.
 func (own *Cache[O]) Broadcast() bool { return own.broadcast }
 
 // NoLoop reports whether the client is not notified of its own writes.
 func (own *Cache[O]) NoLoop() bool { return own.noLoop }
 
-// Prefixes returns the client's prefixes, in the order in which they were added.
-func (own *Cache[O]) Prefixes() []string { return own.prefixes }
+// Prefixes returns the client's prefixes, sorted.
+func (own *Cache[O]) Prefixes() (list []string) {
+	own.prefixes.Ascend(func(prefix string) bool {
+		list = append(list, prefix)
+		return true
+	})
+	return list
+}
+
+// Size returns how many prefixes the client has, and their memory.
+func (own *Cache[O]) Size() (prefixes, bytes int) { return own.prefixes.Len(), own.bytes }
+
+// Overlap returns a prefix of the client that overlaps with a new one. The client's prefixes do not overlap with each other, except for the empty
+// one. So only that one and the two neighbours in sorted order can.
+func (own *Cache[O]) Overlap(prefix string) (other string, found bool) {
+	var near []string
+	one := func(p string) bool {
+		near = append(near, p)
+		return false
+	}
+	own.prefixes.Ascend(one)
+	own.prefixes.DescendLessOrEqual(prefix, one)
+	own.prefixes.AscendGreaterOrEqual(prefix, one)
+	return Overlap(prefix, near)
+}
 
 // Leave removes a cache.
 func (c *Caches[O]) Leave(own *Cache[O]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, prefix := range own.prefixes {
+	for _, prefix := range own.Prefixes() {
 		c.prefixes.Remove(own.id, prefix)
 	}
 	c.keys.Leave(own.id)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -180,6 +181,31 @@ func TestOverlap(t *testing.T) {
 	} {
 		if got, found := Overlap(test.prefix, strings.Fields(test.others)); got != test.want || found != (test.want != "") {
 			t.Errorf("Overlap(%q, %s) = %q, %t, want %q", test.prefix, test.others, got, found, test.want)
+		}
+	}
+}
+
+// TestOverlapsAgainstAllPairs holds the quick searches for overlaps against the comparison of all pairs.
+func TestOverlapsAgainstAllPairs(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		list := make([]string, rng.IntN(7))
+		for i := range list {
+			list[i] = strconv.FormatInt(rng.Int64N(81)+81, 3)[1:][:rng.IntN(5)]
+		}
+		var all Caches[int]
+		own, marked := all.Join(1), Overlapping(list)
+		for i, prefix := range list {
+			if _, want := Overlap(prefix, slices.Concat(list[:i], list[i+1:])); marked[prefix] != want {
+				t.Fatalf("%q overlaps in %q: %v, want %v", prefix, list, !want, want)
+			}
+			want, overlaps := Overlap(prefix, own.Prefixes())
+			if got, found := own.Overlap(prefix); got != want || found != overlaps {
+				t.Fatalf("%q overlaps with %q of %q, want %q", prefix, got, own.Prefixes(), want)
+			}
+			if !overlaps || prefix == "" {
+				all.Set(own, true, false, []string{prefix})
+			}
 		}
 	}
 }

@@ -11,9 +11,10 @@ import (
 //	1 and 2 subscribe to user:, 2 also to job:
 //	user:7, job:1 and user:7 change        user: [user:7] for 1 and 2, job: [job:1] for 2
 type Prefixes struct {
-	groups  map[string]*group
-	lengths []int    // the different lengths of the prefixes, sorted. Change looks up the first bytes of a key for each length
-	changed []*group // groups with changed keys
+	groups   map[string]*group
+	lengths  []int       // the different lengths of the prefixes, sorted. Change looks up the first bytes of a key for each length
+	ofLength map[int]int // how many prefixes have each length
+	changed  []*group    // groups with changed keys
 }
 
 type group struct {
@@ -37,11 +38,11 @@ func (p *Prefixes) Add(c Client, prefix string) {
 	g := p.groups[prefix]
 	if g == nil {
 		if p.groups == nil {
-			p.groups = map[string]*group{}
+			p.groups, p.ofLength = map[string]*group{}, map[int]int{}
 		}
 		g = &group{prefix: prefix}
 		p.groups[prefix] = g
-		p.measure()
+		p.count(len(prefix), 1)
 	}
 	if at, there := slices.BinarySearch(g.clients, c); !there {
 		g.clients = slices.Insert(g.clients, at, c)
@@ -59,18 +60,20 @@ func (p *Prefixes) Remove(c Client, prefix string) {
 	}
 	if len(g.clients) == 0 {
 		delete(p.groups, prefix)
-		p.changed = slices.DeleteFunc(p.changed, func(o *group) bool { return o == g })
-		p.measure()
+		p.count(len(prefix), -1)
 	}
 }
 
-func (p *Prefixes) measure() {
-	p.lengths = p.lengths[:0]
-	for prefix := range p.groups {
-		p.lengths = append(p.lengths, len(prefix))
+// count notes that there is one prefix more or less of a length.
+func (p *Prefixes) count(length, more int) {
+	p.ofLength[length] += more
+	switch at, there := slices.BinarySearch(p.lengths, length); {
+	case !there:
+		p.lengths = slices.Insert(p.lengths, at, length)
+	case p.ofLength[length] == 0:
+		p.lengths = slices.Delete(p.lengths, at, at+1)
+		delete(p.ofLength, length)
 	}
-	slices.Sort(p.lengths)
-	p.lengths = slices.Compact(p.lengths)
 }
 
 // Change records that a key has changed. by is the client that changed it, or 0 if that client has no cache.
@@ -107,7 +110,9 @@ func (g *group) change(key []byte, by Client) {
 // the order of their first change. f may keep the slice keys, but not the slice clients.
 func (p *Prefixes) Take(f func(clients []Client, keys []Changed)) {
 	for _, g := range p.changed {
-		f(g.clients, g.keys)
+		if len(g.clients) > 0 {
+			f(g.clients, g.keys)
+		}
 		g.keys, g.place = nil, nil
 	}
 	p.changed = p.changed[:0]
@@ -122,4 +127,18 @@ func Overlap(prefix string, others []string) (other string, found bool) {
 		}
 	}
 	return "", false
+}
+
+// Overlapping returns those prefixes of a list that overlap with another one in it. In sorted order, the strings that begin with a prefix follow it
+// directly, so it need not compare all pairs.
+func Overlapping(list []string) map[string]bool {
+	found, shortest := map[string]bool{}, ""
+	for i, prefix := range slices.Sorted(slices.Values(list)) {
+		if i > 0 && strings.HasPrefix(prefix, shortest) {
+			found[prefix], found[shortest] = true, true
+		} else {
+			shortest = prefix
+		}
+	}
+	return found
 }

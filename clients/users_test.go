@@ -1,0 +1,149 @@
+package clients
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+// as connects as the user u, who gets all rights but for those that rules take.
+func (n *testNode) as(t *testing.T, rules string) *wireClient {
+	t.Helper()
+	n.dial(t).Want("ACL SETUSER u reset on nopass ~* &* +@all "+rules, "OK")
+	c := n.wire(t)
+	c.Send("AUTH", "u", "any")
+	c.Want("+ OK")
+	return c
+}
+
+// lines sends commands in one piece.
+func (c *wireClient) lines(lines ...string) {
+	c.T.Helper()
+	for _, line := range lines {
+		args, err := conf.SplitArgs(line)
+		if err != nil {
+			c.T.Fatal(err)
+		}
+		c.Append(args...)
+	}
+	if err := c.Flush(); err != nil {
+		c.T.Fatal(err)
+	}
+}
+
+// gets reads one reply or message for each part, and fails unless the part is in it.
+func (c *wireClient) gets(parts ...string) {
+	c.T.Helper()
+	for _, part := range parts {
+		if r, err := c.Read(); err != nil || !strings.Contains(r.String(), part) {
+			c.T.Fatalf("got %s, %v, want %s in it", r, err, part)
+		}
+	}
+}
+
+func TestRightsTakenFromClientsThatWait(t *testing.T) {
+	n := startNode(t, "--io-threads", "2")
+	admin := n.dial(t)
+	admin.Want("XGROUP CREATE s g $ MKSTREAM", "OK")
+	for _, waits := range []string{
+		"BLPOP l 0", "BLMOVE shop:l l LEFT LEFT 0", "BZPOPMIN z 0", "BLMPOP 0 2 shop:l l LEFT", "XREAD BLOCK 0 STREAMS s $",
+		"XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "XREAD BLOCK 0 STREAMS __changes__ $", "XREAD BLOCK 0 STREAMS __changes__:s* $",
+	} {
+		for _, rules := range []string{"resetkeys ~shop:*", "-@blocking"} {
+			c := n.as(t, "")
+			c.lines(waits, "PING")
+			n.untilBlocked(t, 1)
+			admin.Want("ACL SETUSER u -get", "OK") // of no concern to it
+			n.untilBlocked(t, 1)
+			admin.Want("ACL SETUSER u "+rules, "OK")
+			c.gets("NOPERM", "PONG")
+		}
+	}
+	n.nobodyLeft(t)
+}
+
+// TestRightsTakenJustBeforeAWrite: a write that is applied before the loops have reviewed their sessions does not serve the user either.
+func TestRightsTakenJustBeforeAWrite(t *testing.T) {
+	n := startNode(t)
+	admin := n.dial(t)
+	for _, x := range [][2]string{{"BLPOP l 0", "RPUSH l v"}, {"XREAD BLOCK 0 STREAMS s $", "XADD s * f v"}, {"XREAD BLOCK 0 STREAMS __changes__ $", "SET k v"}} {
+		c := n.as(t, "")
+		c.lines(x[0])
+		n.untilBlocked(t, 1)
+		admin.Want("ACL SETUSER keyless +@all", "OK")
+		for _, s := range n.clients.all() {
+			if s.info.flags.Load()&flagBlocked != 0 {
+				s.account.Store(n.users.Find("keyless"))
+			}
+		}
+		admin.Say(x[1])
+		c.gets("NOPERM")
+	}
+	admin.Want("LLEN l", "(integer) 1")
+}
+
+func TestRightsTakenFromClientsThatListen(t *testing.T) {
+	n := startNode(t)
+	admin := n.dial(t)
+	for listens, rules := range map[string]string{
+		"MONITOR": "-monitor", "CLIENT TRACKING ON": "-client|tracking",
+		"SUBSCRIBE a": "resetchannels &b", "SSUBSCRIBE a": "resetchannels &b", "PSUBSCRIBE a*": "resetchannels &a?",
+	} {
+		c := n.as(t, "")
+		c.lines(listens)
+		c.Next()
+		admin.Want("ACL SETUSER u -get", "OK")
+		admin.Contains("CLIENT LIST", "user=u")
+		admin.Want("ACL SETUSER u "+rules, "OK")
+		if list := admin.Say("CLIENT LIST"); strings.Contains(list, "user=u") {
+			t.Fatalf("%s goes on after %s: %s", listens, rules, list)
+		}
+	}
+}
+
+func TestCachesHearOfAllowedKeysOnly(t *testing.T) {
+	n := startNode(t)
+	admin, c := n.dial(t), n.as(t, "")
+	c.lines("HELLO 3", "CLIENT TRACKING ON BCAST")
+	c.gets("proto", "OK")
+	admin.Want("ACL SETUSER u resetkeys ~shop:*", "OK")
+	admin.Want("SET secret 1", "OK")
+	admin.Want("MSET secret 2 shop:1 2", "OK")
+	c.gets(`["invalidate" (nil)]`, `["invalidate" ["shop:1"]]`)
+}
+
+func TestRightsOnEveryWay(t *testing.T) {
+	n := startNode(t)
+	admin, c := n.dial(t), n.as(t, "resetkeys ~shop:* resetchannels &a?")
+	admin.Want("MSET secret hidden shop:1 shown", "OK")
+	c.lines("AT 1 GET secret", "AT 1 GET shop:1", "HISTORY secret", "PSUBSCRIBE a*")
+	c.gets("NOPERM", "shown", "NOPERM", "NOPERM")
+
+	const script = `EVAL_RO "return redis.call('GET', 'secret')" 0`
+	c.lines(script, "AT 1 "+script, "SET shop:2 v", script, "MULTI", script, "EXEC")
+	c.gets("can't access", "ERR", "OK", "can't access", "OK", "QUEUED", "can't access")
+
+	c.lines("MULTI", "DEL shop:1")
+	c.gets("OK", "QUEUED")
+	admin.Want("ACL SETUSER u -del", "OK")
+	c.lines("EXEC", "GET shop:1")
+	c.gets("NOPERM", "shown")
+}
+
+func TestUsersChangedAtOnce(t *testing.T) {
+	n := startNode(t)
+	var all []*wireClient
+	var rules []string
+	for i := range 12 {
+		all, rules = append(all, n.wire(t)), append(rules, fmt.Sprintf("~key%d:", i))
+	}
+	for i, c := range all {
+		c.Send("ACL", "SETUSER", "u", rules[i])
+	}
+	for _, c := range all {
+		c.Want("+ OK")
+	}
+	n.dial(t).Contains("ACL LIST", rules...)
+}
