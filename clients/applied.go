@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -26,9 +27,9 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 		svc.said(list, lost)
 	}
 	o.Table, o.Panicked, o.ReplyMax = svc.table, svc.panicked, svc.replyMax
-	o.Users, o.Denied = svc.users.Follow, svc.scriptDenied
+	o.Users, o.Rights, o.Denied = svc.users.Follow, rightsOf, svc.denied
 	o.Listening, o.Audience = svc.hub.listening, svc.hub.audience
-	o.OnCommit, o.Cached, o.Blocked = svc.committed, svc.hub.caches.read, svc.commandBlocked
+	o.OnCommit, o.Cached, o.Blocked = svc.committed, svc.cached, svc.commandBlocked
 	return o
 }
 
@@ -58,11 +59,7 @@ func (svc *Service) Recovered() {
 func (svc *Service) committed(changes []mvcc.Change, op *sm.LocalOp) {
 	svc.writer.Changed(len(changes))
 	if svc.hub.caches.Any() {
-		var by *Session
-		if op != nil {
-			by = sessionOf(op.Owner)
-		}
-		svc.hub.caches.Changed(changes, by, svc.machine.LogTime())
+		svc.tellCaches(changes, op)
 	}
 	w := &svc.waiters
 	if !w.any() {
@@ -87,6 +84,31 @@ func (svc *Service) committed(changes []mvcc.Change, op *sm.LocalOp) {
 	}
 }
 
+// cached remembers the keys of a read that apply runs for a client with a cache. The request's earlier changes are handled first, since the
+// read has seen them.
+func (svc *Service) cached(op *sm.LocalOp, before []mvcc.Change, spec *command.Spec, args [][]byte) {
+	svc.tellCaches(before, op)
+	svc.hub.caches.remember(op.Cache.(*cache), spec, args)
+}
+
+// tellCaches notes which caches have to forget a key, for those changes of a request that no earlier call had. op may be nil.
+func (svc *Service) tellCaches(changes []mvcc.Change, op *sm.LocalOp) {
+	var by *Session
+	if op != nil {
+		by = sessionOf(op.Owner)
+		changes, op.Told = changes[min(int(op.Told), len(changes)):], int32(len(changes))
+	}
+	svc.hub.caches.Changed(changes, by, svc.machine.LogTime())
+}
+
+// rightsOf returns the rights of the client that waits for an op.
+func rightsOf(op *sm.LocalOp) *acl.Rights {
+	if s := sessionOf(op.Owner); s != nil {
+		return s.rights()
+	}
+	return nil
+}
+
 // commandBlocked registers the client of a command that found nothing. Apply calls it with the store's lock held.
 func (svc *Service) commandBlocked(op *sm.LocalOp) { svc.waiters.list(op.Owner.(*waiter)) }
 
@@ -99,8 +121,8 @@ func (svc *Service) said(list []keyspace.Message, lost int) {
 	svc.hub.tell(list)
 }
 
-// scriptDenied is noteDenials for a script that ran from the log. Apply calls it.
-func (svc *Service) scriptDenied(op *sm.LocalOp, denials []command.Denial) {
+// denied is noteDenials for a command that ran from the log. Apply calls it.
+func (svc *Service) denied(op *sm.LocalOp, denials []command.Denial) {
 	if s := sessionOf(op.Owner); s != nil {
 		s.noteDenials(&command.Caller{Denials: denials})
 	}

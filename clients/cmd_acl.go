@@ -236,7 +236,7 @@ func aclDryRun(s *Session, args [][]byte) resp.Value {
 	if rights == nil {
 		return resp.OK()
 	}
-	switch v, object := s.judge(rights, e, called); v.Missing {
+	switch v, object := s.judgeLeased(rights, e, called); v.Missing {
 	case acl.CommandPermission:
 		if e.Flags&command.NoAuth != 0 {
 			return resp.OK()

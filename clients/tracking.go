@@ -44,11 +44,6 @@ type cache struct {
 	broken   bool   // the client named by redirect is gone, and this client has been told
 }
 
-// read remembers the keys of a read that apply runs at its place in the log. own is the *cache of the client.
-func (c *caches) read(own any, spec *command.Spec, args [][]byte) {
-	c.remember(own.(*cache), spec, args)
-}
-
 // remember notes the keys of a command whose reply the client caches. No write may be applied between the read and this call. So callers hold the store's lock for
 // both, or call remember first.
 func (c *caches) remember(own *cache, spec *command.Spec, args [][]byte) {

@@ -308,3 +308,30 @@ func TestCachingCoversATransaction(t *testing.T) {
 		t.Errorf("the client heard of %s, want a and b", got)
 	}
 }
+
+// TestReadsBehindOwnWrites: a client hears of its own write only if it read the key before, and of a later write of others if it read the key last.
+func TestReadsBehindOwnWrites(t *testing.T) {
+	n := startNode(t)
+	w := n.dial(t)
+	w.Want("ACL SETUSER u on nopass ~* +@all -del", "OK")
+	const k = `["k"]`
+	for _, x := range []struct{ steps, own, later string }{{"INCR GET", "", k}, {"GET INCR", k, ""}, {"GET INCR GET", k, k}, {"INCR", "", ""}} {
+		script, multi := "", []string{"MULTI"}
+		for step := range strings.FieldsSeq(x.steps) {
+			script, multi = script+"redis.call('"+step+"', KEYS[1]) ", append(multi, step+" k")
+		}
+		eval := `EVAL "` + script + `" 1 k`
+		for _, lines := range [][]string{{eval}, {"AUTH u any", eval}, append(multi, "EXEC")} {
+			c := n.caching(t)
+			c.lines(lines...)
+			for range lines {
+				c.reply()
+			}
+			own := c.told()
+			w.Say("INCR k")
+			if later := c.told(); own != x.own || later != x.later {
+				t.Errorf("%q: heard of %q and later of %q, want %q and %q", lines, own, later, x.own, x.later)
+			}
+		}
+	}
+}

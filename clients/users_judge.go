@@ -1,18 +1,21 @@
 package clients
 
 import (
+	"bytes"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 var (
 	noAuth       = resp.Error("NOAUTH Authentication required.")
-	errKeyDenied = resp.Error("NOPERM this user has no permissions to access one of the keys used as arguments")
+	errKeyDenied = command.ErrorReply(command.ErrKeyDenied)
 )
 
 // usesAtOnce is the number of keys and channels of a command that are checked without an allocation.
@@ -52,13 +55,13 @@ func (s *Session) forbids(rights *acl.Rights, e *entry, args [][]byte) resp.Valu
 	return resp.Error("NOPERM this user has no permissions to run the '" + object + "' command")
 }
 
-// judge checks whether rights allow a command. It also checks the command that AT runs, and the keys of a lease that the command uses. object is the
+// judge checks whether rights allow a command. It also checks the command that AT runs. object is the
 // command, key or channel that is not allowed.
 func (s *Session) judge(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
 	var room [usesAtOnce]acl.Use
 	uses := e.Uses(room[:0], args)
-	if e.Group == "redoubt" {
-		args, uses = s.withLeased(e, args, uses)
+	if e.name == "lease|revoke" && !s.svc.revokesAs() {
+		return s.judgeLeased(rights, e, args)
 	}
 	v = rights.Judge(e.id, args, uses)
 	switch {
@@ -74,27 +77,36 @@ func (s *Session) judge(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verd
 	return v, object
 }
 
-// withLeased adds the keys that are attached to a lease, if a command deletes or lists them.
-func (s *Session) withLeased(e *entry, args [][]byte, uses []acl.Use) ([][]byte, []acl.Use) {
-	need := acl.Access(0)
+// judgeLeased is judge with the keys that a lease has now, if the command deletes or lists them. Others may attach keys before the command runs, so
+// as a rule the command checks them itself.
+func (s *Session) judgeLeased(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
+	need := acl.ReadKey
 	switch {
-	case e.name == "lease|revoke" && len(args) == 3:
+	case e.name == "lease|revoke":
 		need = acl.WriteKey
-	case e.name == "lease|ttl" && len(args) == 4:
-	default:
-		return args, uses
+	case e.name != "lease|ttl" || len(args) != 4:
+		return s.judge(rights, e, args)
 	}
+	var uses []acl.Use
 	id, ok := argv.Uint(args[2])
 	if open := s.svc.machine.RLock(); open && ok {
-		view := s.svc.machine.View(s.db, s.svc.clock.Estimate(), false)
-		args = args[:len(args):len(args)]
+		view := s.svc.machine.View(s.db, s.svc.clock.Estimate(), true)
+		args = slices.Clip(args)
 		for _, k := range view.LeaseKeys(id) {
 			uses = append(uses, acl.Use{At: len(args), For: need})
-			args = append(args, append([]byte(nil), k.Key...))
+			args = append(args, bytes.Clone(k.Key))
 		}
 	}
 	s.svc.machine.RUnlock()
-	return args, uses
+	if v = rights.Judge(e.id, args, uses); v.Missing == acl.KeyPermission {
+		return v, string(args[v.At])
+	}
+	return v, e.name
+}
+
+// revokesAs reports whether all members know command.RevokeAs.
+func (svc *Service) revokesAs() bool {
+	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfWork)
 }
 
 // stillAllowed checks the permissions for a queued command again when EXEC runs it. It returns None if the command is still allowed.
@@ -127,9 +139,14 @@ func (s *Session) mayReadAll(e *entry, args [][]byte, pattern []byte) bool {
 }
 
 // asUser returns the arguments of a command as they are proposed. If the command runs a script and its user has limited rights, they begin with the
-// user's name, since every replica checks the commands that the script calls.
+// user's name, since every replica checks the commands that the script calls. The same goes for the keys that LEASE REVOKE deletes.
 func (s *Session) asUser(e *entry, args [][]byte) [][]byte {
-	if s.rights() == nil || e.ACL&acl.Scripting == 0 || e.Keys.None() {
+	switch {
+	case s.rights() == nil:
+		return args
+	case e.name == "lease|revoke" && s.svc.revokesAs():
+		return [][]byte{[]byte(command.RevokeAs), []byte(s.user().Name), args[2]}
+	case e.ACL&acl.Scripting == 0 || e.Keys.None():
 		return args
 	}
 	return append([][]byte{[]byte(command.RunAs), []byte(s.user().Name)}, args...)
@@ -160,10 +177,14 @@ func (s *Session) noteRefusal(reason, context, object, user string) {
 		At: time.Now(), Client: string((*Session)(nil).appendInfo(nil, s, nil))}, int(s.svc.conf.Int("acllog-max-len")))
 }
 
-// noteDenials records for ACL LOG which commands a script of this session was refused.
+// noteDenials records for ACL LOG what a command of this session was refused while it ran.
 func (s *Session) noteDenials(by *command.Caller) {
 	for _, d := range by.Denials {
-		s.noteRefusal(missingWord(d.Missing), "lua", d.Object, loaded(s.info.user.Load(), acl.Default))
+		context := "toplevel"
+		if d.Script {
+			context = "lua"
+		}
+		s.noteRefusal(missingWord(d.Missing), context, d.Object, loaded(s.info.user.Load(), acl.Default))
 	}
 	by.Denials = nil
 }

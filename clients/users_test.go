@@ -11,10 +11,9 @@ import (
 // as connects as the user u, who gets all rights but for those that rules take.
 func (n *testNode) as(t *testing.T, rules string) *wireClient {
 	t.Helper()
-	n.dial(t).Want("ACL SETUSER u reset on nopass ~* &* +@all "+rules, "OK")
 	c := n.wire(t)
-	c.Send("AUTH", "u", "any")
-	c.Want("+ OK")
+	c.lines("ACL SETUSER u reset on nopass ~* &* +@all "+rules, "AUTH u any")
+	c.gets("OK", "OK")
 	return c
 }
 
@@ -146,4 +145,22 @@ func TestUsersChangedAtOnce(t *testing.T) {
 		c.Want("+ OK")
 	}
 	n.dial(t).Contains("ACL LIST", rules...)
+}
+
+func TestRightsOfLeases(t *testing.T) {
+	n := startNode(t)
+	admin, c := n.dial(t), n.as(t, "resetkeys ~shop:*")
+	admin.Want("LEASE GRANT 1000000 ID 7", "(integer) 7")
+	admin.Want("SET shop:1 v LEASE 7", "OK")
+	admin.Want("SET secret v LEASE 7", "OK")
+	for _, line := range []string{"LEASE TTL 7 KEYS", "LEASE REVOKE 7"} {
+		c.lines(line, "SET shop:2 v", line, "MULTI", line, "EXEC")
+		c.gets("NOPERM", "OK", "NOPERM", "OK", "QUEUED", "NOPERM")
+		admin.Contains("ACL DRYRUN u "+line, "'secret' key")
+	}
+	admin.Contains("ACL LOG 1", "secret", "toplevel")
+	admin.Want("LEASE DETACH secret", "(integer) 1")
+	c.lines("LEASE TTL 7 KEYS", "LEASE REVOKE 7")
+	c.gets("shop:1", "(integer) 1")
+	admin.Want("EXISTS secret shop:1", "(integer) 1")
 }

@@ -4,20 +4,54 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// Caller is the user that runs a script, and what that user was refused.
+// Caller is the user that runs a script or uses a lease, and what that user was refused.
 type Caller struct {
 	Rights  *acl.Rights // nil: the user may do everything
 	Denials []Denial
+	Cached  *CachedReads // nil unless the client keeps the reply in a cache
 }
 
-// Denial is a command that a script called and its user may not run.
+// CachedReads says where a script has read, between its writes. A place is the number of changes that the request had made by then.
+type CachedReads struct {
+	Any         bool
+	First, Last int
+}
+
+// note adds a read at the present place of tx. r may be nil.
+func (r *CachedReads) note(tx *keyspace.Tx) {
+	if r == nil {
+		return
+	}
+	if r.Last = len(tx.Changes()); !r.Any {
+		r.Any, r.First = true, r.Last
+	}
+}
+
+// noted has the commands of a script whose reads are noted.
+type noted struct {
+	script.Commands
+	n     *Nested
+	reads *CachedReads
+}
+
+// Call notes the command if it is a read, and runs it.
+func (o *noted) Call(argv [][]byte, p resp.Protocol) resp.Value {
+	if spec, err := o.n.find(argv); err == nil && spec.ReadsOnly(argv) {
+		o.reads.note(o.n.Tx)
+	}
+	return o.Commands.Call(argv, p)
+}
+
+// Denial is a command that was refused while it ran, since its user lacks a permission.
 type Denial struct {
 	Missing acl.Missing
 	Object  string // the command, key or channel
+	Script  bool   // a script called it
 }
 
 // denialsMax is how many denials of one run are kept.
@@ -32,10 +66,14 @@ const (
 
 // commands returns the commands that the script may call.
 func (c *Caller) commands(n *Nested) script.Commands {
-	if c.Rights == nil {
-		return n
+	var all script.Commands = n
+	if c.Rights != nil {
+		all = &judged{n, c}
 	}
-	return &judged{n, c}
+	if c.Cached != nil && n.Tx != nil {
+		all = &noted{all, n, c.Cached}
+	}
+	return all
 }
 
 // judged has the commands of a script whose user may not run everything.
@@ -84,7 +122,7 @@ func (j *judged) refuse(name string, spec *Spec, argv [][]byte) error {
 		object = string(argv[v.At])
 	}
 	if v.Missing != acl.Nothing && v.Missing != acl.EveryKeyPermission && len(j.by.Denials) < denialsMax {
-		j.by.Denials = append(j.by.Denials, Denial{v.Missing, object})
+		j.by.Denials = append(j.by.Denials, Denial{v.Missing, object, true})
 	}
 	switch v.Missing {
 	case acl.Nothing:

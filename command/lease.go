@@ -2,6 +2,7 @@ package command
 
 import (
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -98,6 +99,41 @@ func leaseRevoke(c *WriteCall) (resp.Value, error) {
 	return resp.Int(int64(keys)), nil
 }
 
+// revokeAs is RevokeAs. Only the state at this place of the log tells which keys the lease has.
+func revokeAs(c *WriteCall) (resp.Value, error) {
+	id, err := c.leaseID(2)
+	if err != nil {
+		return resp.None, err
+	}
+	if rights := c.Scripting.rights(c.Tx.UserLine(string(c.At(1)))); rights != nil {
+		if err := c.judgeLeased(c.Scripting.Table, rights, "lease|revoke", c.Tx.LeaseKeys(id), acl.WriteKey); err != nil {
+			return resp.None, err
+		}
+	}
+	return leaseRevoke(c)
+}
+
+// ErrKeyDenied refuses a command on a key that its user may not use in this way.
+const ErrKeyDenied Error = "NOPERM this user has no permissions to access one of the keys used as arguments"
+
+// judgeLeased returns an error unless rights allow the named command on all keys of a lease.
+func (c *Caller) judgeLeased(t *Table, rights *acl.Rights, name string, keys []keyspace.LeaseKey, need acl.Access) error {
+	names, uses := make([][]byte, len(keys)), make([]acl.Use, len(keys))
+	for i := range keys {
+		names[i], uses[i] = keys[i].Key, acl.Use{At: i, For: need}
+	}
+	id, _ := t.ACL().ID(name)
+	v := rights.Judge(id, names, uses)
+	switch v.Missing {
+	case acl.Nothing:
+		return nil
+	case acl.KeyPermission:
+		name = string(names[v.At])
+	}
+	c.Denials = append(c.Denials, Denial{Missing: v.Missing, Object: name})
+	return ErrKeyDenied
+}
+
 func leaseTTL(c *ReadCall) (resp.Value, error) {
 	id, err := c.leaseID(2)
 	if err != nil {
@@ -115,8 +151,14 @@ func leaseTTL(c *ReadCall) (resp.Value, error) {
 		resp.BulkString("granted"), resp.Int(granted),
 	}
 	if c.Len() > 3 {
+		keys := c.View.LeaseKeys(id)
+		if c.Rights != nil {
+			if err := c.judgeLeased(c.Scripting.Table, c.Rights, "lease|ttl", keys, acl.ReadKey); err != nil {
+				return resp.None, err
+			}
+		}
 		list := []resp.Value{}
-		for _, k := range c.View.LeaseKeys(id) {
+		for _, k := range keys {
 			list = append(list, resp.Array(resp.Int(int64(k.DB)), resp.Bulk(k.Key)))
 		}
 		pairs = append(pairs, resp.BulkString("keys"), resp.Array(list...))

@@ -11,8 +11,9 @@ import (
 
 // Names of internal commands for users.
 const (
-	ChangeUsers = " USERS" // serial [name line ...]: see keyspace.Tx.ChangeUsers. It replies with the new serial, or with 0 if the users have changed since
-	RunAs       = " AS"    // user command [arg ...]: runs a script with the rights of a user
+	ChangeUsers = " USERS"     // serial [name line ...]: see keyspace.Tx.ChangeUsers. It replies with the new serial, or with 0 if the users have changed since
+	RunAs       = " AS"        // user command [arg ...]: runs a script with the rights of a user
+	RevokeAs    = " REVOKE-AS" // user id: LEASE REVOKE, if the user may write all keys of the lease
 )
 
 func userCommands() []Spec {
@@ -21,6 +22,8 @@ func userCommands() []Spec {
 			Arity: AtLeast(2), Flags: Internal, Needs: keyspace.SemanticsOfUsers, Write: changeUsers},
 		{Name: RunAs, Syntax: "user command [arg ...]", Summary: "Run a script with the permissions of a user.", Since: "redoubt", Group: "redoubt", Complexity: "That of the script.",
 			Arity: AtLeast(4), Keys: KeysCounted(4), Flags: Internal | Undoable, ACL: acl.Scripting, Needs: keyspace.SemanticsOfUsers, Write: runAs},
+		{Name: RevokeAs, Syntax: "user id", Summary: "Revoke a lease with the permissions of a user.", Since: "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of keys attached.",
+			Arity: Exactly(3), Flags: Internal | Undoable, Needs: keyspace.SemanticsOfWork, Write: revokeAs},
 	}
 }
 
@@ -66,6 +69,7 @@ func runAs(c *WriteCall) (resp.Value, error) {
 		read.Reset(whole[2:], &view, c.Proto)
 		v, err := spec.Read(&read)
 		c.Denials = read.Denials
+		c.Cached.note(c.Tx)
 		return v, err
 	}
 	c.args, c.Rights = whole[2:], rights

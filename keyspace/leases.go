@@ -106,6 +106,9 @@ func (tx *Tx) Detach(key []byte) bool {
 	return ok && it.Lease != 0 && tx.Persist(key)
 }
 
+// LeaseKeys returns the names of the keys of a lease, in no order that is the same on all members. They are valid until the next change.
+func (tx *Tx) LeaseKeys(id uint64) []LeaseKey { return tx.space.attached(id) }
+
 // HasLease reports whether the lease exists.
 func (tx *Tx) HasLease(id uint64) bool { return tx.space.Leases.Lookup(id) != nil }
 

@@ -35,7 +35,8 @@ const (
 	// idle entries.
 	SemanticsOfNewerStreams
 
-	// SemanticsOfWork bounds the steps of a request: see Budget. What a script writes is bounded whoever runs it.
+	// SemanticsOfWork bounds the steps of a request: see Budget. What a script writes is bounded whoever runs it. The rights
+	// for LEASE REVOKE are checked where it is applied.
 	SemanticsOfWork
 
 	// SemanticsOfScriptCosts counts all work and memory of scripts, limits what they cost to compile, and gives them the table server.

@@ -138,7 +138,7 @@ func (x *execution) riders() {
 	for ; x.next < len(l.Ops) && l.Ops[x.next].Kind != OpRequest; x.next++ {
 		x.turn()
 		if op := &l.Ops[x.next]; op.Cache != nil {
-			x.m.o.Cached(op.Cache, op.Spec, op.Args)
+			x.m.o.Cached(op, nil, op.Spec, op.Args)
 		}
 		switch op := &l.Ops[x.next]; {
 		case op.Kind == OpReply:
@@ -159,7 +159,7 @@ func (x *execution) ride(op *LocalOp) resp.Value {
 	x.view.Seed, x.view.Discreet = op.Seed, op.Discreet
 	x.view.TellMisses(x.listening, true)
 	x.read.Reset(op.Args, &x.view, op.Proto)
-	return x.runRead(op.Spec)
+	return x.runReadFor(op, op.Spec)
 }
 
 func (x *execution) runRead(spec *command.Spec) resp.Value {
@@ -306,13 +306,15 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		x.wrote = true
 		x.write.Reset(x.args, tx, proto)
 		var v resp.Value
-		before := tx.Lookups()
+		if x.write.Cached = nil; op != nil && op.Cache != nil {
+			x.write.Cached = &command.CachedReads{}
+		}
 		v, x.fault = x.m.runWrite(&x.write, spec)
 		if x.write.Denials != nil {
 			x.m.tellDenials(op, &x.write.Caller)
 		}
-		if op != nil && op.Cache != nil && (spec.RunsScript() && tx.Lookups() != before || spec.ReadsOnly(x.args)) {
-			x.m.o.Cached(op.Cache, spec, x.args)
+		if x.write.Cached != nil {
+			x.tellCached(op, spec, tx.Changes())
 		}
 		if op != nil && v.Longer(shortReplyMax) {
 			v = x.fitting(v)
@@ -323,12 +325,12 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		return resp.None, nil // no client waits for this read
 	}
 	if op.Cache != nil {
-		x.m.o.Cached(op.Cache, spec, x.args)
+		x.m.o.Cached(op, tx.Changes(), spec, x.args)
 	}
 	x.view = tx.View()
 	x.view.TellMisses(x.listening, true)
 	x.read.Reset(x.args, &x.view, proto)
-	return x.runRead(spec), nil
+	return x.runReadFor(op, spec), nil
 }
 
 // lookup finds the declaration of a command. Servers propose only commands that they know, so an unknown one was proposed by a newer version. Many a

@@ -37,7 +37,8 @@ type LocalOp struct {
 	Proto resp.Protocol
 	Kind  OpKind
 
-	Cache any // passed to Options.Cached, if the client keeps replies in a cache of its own; else nil
+	Told  int32 // how many changes of the request the caches know of already. Only the server uses it
+	Cache any   // the cache in which the client keeps replies, or nil: see Options.Cached
 
 	Again   bool // OpRequest: a command that waits is tried again
 	Late    bool // set by the Machine: this OpRead was put off, since the replies of the batch are long; the server runs it at Place

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -65,8 +66,11 @@ type Options struct {
 	// OnCommit is called with the changes of each request, with the store's lock held and before they reach Pebble. It must copy what it keeps. op is nil
 	// if no client of this node waits for the request.
 	OnCommit func(changes []mvcc.Change, op *LocalOp)
-	// Cached is called for each command that reads for an op with a Cache, at its place in the log and with the store's lock held.
-	Cached func(cache any, spec *command.Spec, args [][]byte)
+	// Cached is called for each command that reads for an op with a Cache, at its place in the log and with the store's lock held. before has the
+	// changes that the op's own request made in front of the read.
+	Cached func(op *LocalOp, before []mvcc.Change, spec *command.Spec, args [][]byte)
+	// Rights returns the rights with which the reads of an op run; nil allows everything.
+	Rights func(op *LocalOp) *acl.Rights
 
 	// Blocked is called for a command that has to wait, at its place in the log and with the store's lock held. So OnCommit is called later for
 	// everything that is committed behind it.

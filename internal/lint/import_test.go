@@ -43,7 +43,7 @@ var mayImport = map[string]string{
 	"script/lua": "internal/exact",
 
 	"command": "keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
-	"sm":      "command keyspace mvcc lease resp",
+	"sm":      "command keyspace mvcc lease acl resp",
 
 	// Raft knows entries as bytes only.
 	"replica":                   "",

@@ -46,7 +46,7 @@ type Client struct {
 	corpus.Executor
 }
 
-// Dial connects until the end of the test.
+// Dial connects until the end of the test, and deletes all keys.
 func Dial(t *testing.T, address string) *Client {
 	t.Helper()
 	c, err := corpus.Dial("tcp", address)

@@ -1,0 +1,102 @@
+package clients
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// These tests put a write exactly between two steps of a blocked command. They hold the only loop meanwhile, and write past it.
+
+// onLoop runs f on the first loop, and waits for it.
+func (n *testNode) onLoop(f func(l *loop)) {
+	done := make(chan struct{})
+	n.loops[0].post(func() {
+		defer close(done)
+		f(n.loops[0])
+	})
+	<-done
+}
+
+// write returns when a command is applied that no session has sent, as if it came from another node.
+func (n *testNode) write(t *testing.T, line string) {
+	t.Helper()
+	if err := n.writer.Await(0, bytes.Fields([]byte(line))...); err != nil {
+		t.Errorf("%s: %v", line, err)
+	}
+}
+
+// TestEntryAsTheReaderBeginsToWait: the entry is applied when the read has found nothing, and the loop does not know that yet.
+func TestEntryAsTheReaderBeginsToWait(t *testing.T) {
+	n := startNode(t, "--io-threads", "1")
+	c := n.waiting(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "s", "$")[0]
+	n.onLoop(func(l *loop) {
+		for _, s := range l.sessions {
+			if b := s.blocked; b != nil {
+				b.look = look{busy: true, ran: true, empty: true}
+				n.write(t, "XADD s 1-1 f v")
+				b.hasLooked(resp.NullArray())
+			}
+		}
+	})
+	c.gets("1-1")
+}
+
+// TestElementWhileTriedForAnotherKey: the try finds nothing, and the client then gets what came meanwhile.
+func TestElementWhileTriedForAnotherKey(t *testing.T) {
+	n := startNode(t, "--io-threads", "1")
+	c := n.waiting(t, 1, "BLPOP", "a", "b", "0")[0]
+	n.onLoop(func(*loop) {
+		n.write(t, "RPUSH a gone")
+		n.write(t, "LPOP a")
+		n.write(t, "RPUSH b v")
+	})
+	c.gets(`["b" "v"]`)
+}
+
+// TestFirstClientStaysFirst: an element that comes while the first client is tried in vain is not for the second, and neither is one that comes later.
+func TestFirstClientStaysFirst(t *testing.T) {
+	for _, meanwhile := range []bool{true, false} {
+		n := startNode(t, "--io-threads", "1")
+		all, w := n.waiting(t, 2, "BLPOP", "a", "0"), n.wire(t)
+		w.lines("PING")
+		w.gets("PONG")
+		push := func() {
+			sessions := n.clients.all()
+			sessions[len(sessions)-1].feed([]byte("RPUSH a first\r\n"))
+		}
+		n.onLoop(func(*loop) {
+			n.write(t, "RPUSH a gone")
+			n.write(t, "LPOP a")
+			if meanwhile {
+				push()
+			}
+		})
+		if !meanwhile {
+			w.lines("SET behind the-try")
+			w.gets("OK")
+			w.lines("RPUSH a first")
+		}
+		w.gets("(integer) 1")
+		w.lines("RPUSH a second")
+		all[0].gets("first")
+		all[1].gets("second")
+	}
+}
+
+// TestTooFewForTheFirstClient: they go to the next one, whether they were too few from the start or when the first was tried.
+func TestTooFewForTheFirstClient(t *testing.T) {
+	n := startNode(t, "--io-threads", "1")
+	n.waiting(t, 1, strings.Fields("BLMOVEM a b LEFT LEFT 0 EXACTLY 2 BULK")...)
+	for _, lines := range [][]string{{"RPUSH a v"}, {"RPUSH a gone v", "LPOP a"}} {
+		next := n.waiting(t, 1, "BLPOP", "a", "0")[0]
+		n.onLoop(func(*loop) {
+			for _, line := range lines {
+				n.write(t, line)
+			}
+		})
+		next.gets(`["a" "v"]`)
+	}
+}
