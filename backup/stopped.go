@@ -174,17 +174,28 @@ type core struct {
 
 type grant struct{ nonce, incarnation uint64 }
 
-// Apply passes entries to the machine, without the one to skip.
+// Apply passes entries to the machine, without the requests of the one to skip. The state behind that one is made durable at once: a client
+// may have sent its command again, and the next run can leave out only that later entry.
 func (c *core) Apply(entries iter.Seq2[uint64, []byte]) error {
-	return c.Machine.Apply(func(yield func(uint64, []byte) bool) {
-		for index, data := range entries {
-			if index == c.skip {
-				c.skipped = true
-			} else if !yield(index, data) {
-				return
-			}
+	if c.skip == 0 || c.skipped {
+		return c.Machine.Apply(entries)
+	}
+	for index, data := range entries {
+		if index == c.skip {
+			c.skipped, data = true, c.Emptied(data)
 		}
-	})
+		if data == nil {
+			continue
+		}
+		err := c.Machine.Apply(func(yield func(uint64, []byte) bool) { yield(index, data) })
+		if err == nil && index == c.skip {
+			err = c.Sync()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Prepare pins the state.

@@ -54,6 +54,7 @@ type driven struct {
 	applying   *atomic.Uint64 // the last entry passed to the machine
 	recovering *atomic.Bool
 	onBatch    func(last uint64, bytes int)
+	note       *applyNote
 	onOpen     func()
 }
 
@@ -72,6 +73,7 @@ func (d *driven) Update(entries []statemachine.Entry) ([]statemachine.Entry, err
 	d.applying.Store(last)
 	err := d.machine.Apply(func(yield func(uint64, []byte) bool) {
 		for i := range entries {
+			d.note.begin(entries[i].Index, entries[i].Cmd)
 			if !yield(entries[i].Index, entries[i].Cmd) {
 				return
 			}
@@ -80,6 +82,7 @@ func (d *driven) Update(entries []statemachine.Entry) ([]statemachine.Entry, err
 	if err != nil {
 		return nil, fmt.Errorf("apply entries up to %d: %w", last, err)
 	}
+	d.note.end(last)
 	d.applied.Store(last)
 	bytes := 0
 	for i := range entries {

@@ -177,7 +177,8 @@ type Replica struct {
 	applying atomic.Uint64 // the last entry passed to the machine
 	leader   atomic.Pointer[Leader]
 	leaders  atomic.Uint64 // changes of the leader
-	led      uint64        // the last leader; the listener's goroutine only
+	note     applyNote
+	led      uint64 // the last leader; the listener's goroutine only
 	hooks    struct {
 		mu     sync.Mutex
 		list   []func(Leader)
@@ -267,8 +268,9 @@ func (r *Replica) open() error {
 	if err != nil {
 		return fmt.Errorf("replica: open the machine: %w", err)
 	}
+	r.note.open(&r.opts)
 	if err := r.start(opened); err != nil {
-		return errors.Join(err, r.opts.Machine.Close())
+		return errors.Join(err, r.note.close(), r.opts.Machine.Close())
 	}
 	return nil
 }
@@ -327,7 +329,7 @@ func (r *Replica) joined() bool { return r.id.state.complete() == joined }
 func (r *Replica) machine(opened uint64) statemachine.CreateOnDiskStateMachineFunc {
 	return func(uint64, uint64) statemachine.IOnDiskStateMachine {
 		return &driven{machine: r.opts.Machine, opened: opened, applied: &r.applied, applying: &r.applying, onBatch: r.compactor.appliedBatch, onOpen: r.sendDirectly,
-			recovering: &r.backlog.recovering}
+			recovering: &r.backlog.recovering, note: &r.note}
 	}
 }
 
@@ -395,7 +397,7 @@ func (r *Replica) Close() error {
 		r.calls.closed = true
 		r.calls.Unlock()
 		r.nodeHost.Close()
-		r.closeErr = errors.Join(r.opts.Machine.Close(), r.home.close())
+		r.closeErr = errors.Join(r.opts.Machine.Close(), r.note.close(), r.home.close())
 	})
 	return r.closeErr
 }

@@ -79,7 +79,7 @@ func (m *Machine) guarded(index uint64, data []byte) (err error) {
 			m.x.unlock()
 			err = fmt.Errorf("entry %d: %w", index, disk.Err)
 		} else if reason != nil {
-			panic(fmt.Sprintf("sm: entry %d: %v", index, reason))
+			panic(fmt.Sprintf("sm: entry %d: %v; it has %s", index, reason, m.Describe(data)))
 		}
 	}()
 	if err := m.entry(data); err != nil {

@@ -96,7 +96,7 @@ func TestSkipEntry(t *testing.T) {
 		t.Errorf("recover says %q", out)
 	}
 	r := start(t, n.dir)
-	r.want("MGET a b", `["1" (nil)]`)
+	r.want("MGET a b c", `["1" (nil) "1"]`)
 	r.Kill()
 	if err := os.RemoveAll(filepath.Join(n.dir, "raft.before-recover")); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,138 @@
+package sm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/command"
+)
+
+// describedMax is how many different pairs of a command and a client Describe names.
+const describedMax = 32
+
+// Describe tells an operator which commands an entry has, and whose they are. Of the arguments it shows only a key, since others may be secret:
+//
+//	SET "a" and 2 more from client "web"; EVAL from client "report"; through node "10.0.0.1:6379"
+func (m *Machine) Describe(entry []byte) string {
+	s := summary{table: m.o.Table, d: decoder{b: entry}}
+	h, ok := m.batchHeader(&s.d)
+	if !ok {
+		return "no commands that this version can read"
+	}
+	for i := 0; i < h.Count && !s.d.bad; i++ {
+		s.request()
+	}
+	var b strings.Builder
+	for _, c := range s.commands {
+		if b.WriteString(c.name); c.key != nil {
+			fmt.Fprintf(&b, " %.64q", c.key)
+		}
+		if c.more > 0 {
+			fmt.Fprintf(&b, " and %d more", c.more)
+		}
+		if c.client != "" {
+			fmt.Fprintf(&b, " from client %q", c.client)
+		}
+		b.WriteString("; ")
+	}
+	if s.others > 0 {
+		fmt.Fprintf(&b, "%d other commands; ", s.others)
+	}
+	return b.String() + fmt.Sprintf("through node %q", cmp.Or(m.nameOf(h.Node), fmt.Sprintf("%016x", h.Node)))
+}
+
+// Emptied returns an entry to apply in place of one that is left out, or nil if that is no batch. It has the batch's number and none of its
+// requests. Without the number, all later batches of the same node would be refused.
+func (m *Machine) Emptied(entry []byte) []byte {
+	h, ok := m.batchHeader(&decoder{b: entry})
+	if !ok {
+		return nil
+	}
+	h.Count = 0
+	return SealBatch(nil, h, nil)
+}
+
+func (m *Machine) batchHeader(d *decoder) (Header, bool) {
+	if kind, err := d.preamble(m.KnownSemantics()); err != nil || kind != entryBatch {
+		return Header{}, false
+	}
+	h, err := d.header()
+	return h, err == nil
+}
+
+// summary gathers the commands of an entry.
+type summary struct {
+	table    *command.Table
+	d        decoder
+	client   string
+	commands []described
+	others   int // that found no room in commands
+}
+
+type described struct {
+	name, client string
+	key          []byte // of the first such command
+	more         int
+}
+
+func (s *summary) request() {
+	kind, client := s.d.kind()
+	if client != nil {
+		s.client = string(client)
+	}
+	ops := 0
+	switch kind {
+	case requestCommand:
+		s.command()
+	case requestMulti:
+		for range s.d.count(guardSizeMin) {
+			s.d.guard()
+		}
+		s.add("MULTI", nil)
+		ops = s.d.count(opSizeMin)
+	case requestFollowed:
+		_, _, _, _, ops = s.d.followedHead()
+	default:
+		s.d.fail()
+	}
+	for range ops {
+		if s.d.byte() == opCommand {
+			s.command()
+		}
+	}
+}
+
+func (s *summary) command() {
+	_, args := s.d.command(nil)
+	if s.d.bad {
+		return
+	}
+	if string(args[0]) == command.RunAs && len(args) > 2 {
+		args = args[2:]
+	}
+	spec := s.table.Lookup(args[0])
+	if spec == nil {
+		s.add(fmt.Sprintf("%.32q", args[0]), nil)
+		return
+	}
+	var key []byte
+	if spec.Arity.Allows(len(args)) {
+		if at := spec.Keys.Positions(nil, args); len(at) > 0 {
+			key = args[at[0]]
+		}
+	}
+	s.add(strings.TrimSpace(spec.Name), key)
+}
+
+func (s *summary) add(name string, key []byte) {
+	switch i := slices.IndexFunc(s.commands, func(c described) bool { return c.name == name && c.client == s.client }); {
+	case i >= 0:
+		s.commands[i].more++
+	case len(s.commands) < describedMax:
+		s.commands = append(s.commands, described{name: name, client: s.client, key: key})
+	default:
+		s.others++
+	}
+}
