@@ -87,6 +87,7 @@ func (q *geoQuery) places() []keyspace.Location {
 		q.sort = 1
 	}
 	list := keyspace.Near(q.z, q.area(), limit)
+	q.view.Computes(3 * len(list)) // each is measured, sorted and shown
 	if q.sort != 0 {
 		q.view.Apart(func() {
 			slices.SortStableFunc(list, func(a, b keyspace.Location) int { return q.sort * cmp.Compare(a.Distance, b.Distance) })

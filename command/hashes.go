@@ -236,6 +236,7 @@ func hIncrBy(c *WriteCall) (resp.Value, error) {
 }
 
 func hIncrByFloat(c *WriteCall) (resp.Value, error) {
+	c.Tx.Numbers(c.At(3))
 	if _, err := keyspace.FloatSum([]byte("0"), c.At(3)); errors.Is(err, keyspace.ErrNaN) {
 		return resp.None, errInfinite
 	} else if err != nil {

@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -151,7 +150,7 @@ func hScan(c *ReadCall) (resp.Value, error) {
 	}
 	var list []resp.Value
 	show := func(e *mvcc.Element) {
-		if o.pattern != nil && !glob.Match(o.pattern, e.Name) {
+		if o.pattern != nil && !c.View.Matches(o.pattern, e.Name) {
 			return
 		}
 		if list = append(list, resp.Bulk(e.Name)); !bare {

@@ -115,6 +115,7 @@ func hllRegisters(c *WriteCall) (resp.Value, error) {
 }
 
 func pfSelfTest(c *ReadCall) (resp.Value, error) {
+	c.View.Computes(50_000) // about as many registers and elements are tried
 	if err := keyspace.SelfTestHLL(c.View.Seed); err != nil {
 		return resp.None, Error("ERR TESTFAILED " + err.Error())
 	}

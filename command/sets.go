@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -242,7 +241,7 @@ func sScan(c *ReadCall) (resp.Value, error) {
 	}
 	var list []resp.Value
 	next := s.Scan(cursor, o.count, func(name []byte) {
-		if o.pattern == nil || glob.Match(o.pattern, name) {
+		if o.pattern == nil || c.View.Matches(o.pattern, name) {
 			list = append(list, resp.Bulk(name))
 		}
 	})

@@ -347,6 +347,9 @@ func putClaimed(reply *resp.Reply, e *keyspace.StreamEntry, idle, deliveries int
 // putIdle adds the claimed entries to the reply.
 func (c *WriteCall) putIdle(reply *resp.Reply, now *keyspace.StreamContent, idle []keyspace.StreamPending) {
 	if c.Unheard {
+		for i := range idle {
+			now.One(idle[i].ID, nil)
+		}
 		return
 	}
 	var entry keyspace.StreamEntry

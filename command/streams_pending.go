@@ -269,7 +269,9 @@ func (c *WriteCall) claimReply(s *keyspace.Stream, group []byte, got []keyspace.
 	for _, id := range got {
 		if justID {
 			putID(&reply, id)
-		} else if !c.Unheard && now.One(id, &entry) {
+		} else if c.Unheard {
+			now.One(id, nil)
+		} else if now.One(id, &entry) {
 			putEntry(&reply, &entry)
 		}
 	}

@@ -160,6 +160,7 @@ func (o *incrExCall) lifeOf(c *WriteCall) (l keyspace.Life, err error) {
 }
 
 func incrEx(c *WriteCall) (resp.Value, error) {
+	c.Tx.Numbers(c.From(2)...)
 	o, err := c.incrEx()
 	if err != nil {
 		return resp.None, err

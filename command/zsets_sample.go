@@ -5,7 +5,6 @@ import (
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -107,7 +106,7 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	}
 	var list []resp.Value
 	show := func(name []byte, score float64) {
-		if o.pattern == nil || glob.Match(o.pattern, name) {
+		if o.pattern == nil || c.View.Matches(o.pattern, name) {
 			list = append(list, resp.Bulk(name), resp.Bulk(scannedScore(score, compact)))
 		}
 	}

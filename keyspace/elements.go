@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"math"
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -175,6 +176,9 @@ const longMin = 4096
 // Long notes a walk over n elements, and reports whether the view leaves it to another goroutine.
 func (v *View) Long(n int) bool {
 	v.Walked(n)
+	if n < math.MaxInt { // which stands for an unknown number
+		v.work.budget.spend(int64(n) * stepsOfReply) // scripts count their replies themselves
+	}
 	return v.TooLong(n)
 }
 
@@ -223,6 +227,7 @@ func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 		v.need |= NeedDisk
 		return nil
 	}
+	v.loads(e.Cold)
 	b, err := c.Load(e)
 	if err != nil {
 		panic(&DiskError{err})

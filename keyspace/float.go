@@ -41,6 +41,9 @@ func FloatSum(a, b []byte) ([]byte, error) {
 
 // formatFloat returns x in digits, without an exponent, rounded to floatDecimals places.
 func formatFloat(x *big.Float) []byte {
+	if x.MantExp(nil) < -4*floatDecimals { // big.Float would compute thousands of digits first
+		return []byte("0")
+	}
 	b := x.Append(nil, 'f', floatDecimals)
 	b = bytes.TrimRight(b, "0")
 	b = bytes.TrimSuffix(b, []byte("."))

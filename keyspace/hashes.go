@@ -117,6 +117,7 @@ func (h *Hash) IncrementFloat(field, delta []byte) ([]byte, error) {
 	if had {
 		old = h.value(&e)
 	}
+	h.tx.Numbers(old)
 	sum, err := FloatSum(old, delta)
 	if err != nil {
 		return nil, err

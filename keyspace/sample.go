@@ -13,6 +13,7 @@ func (r *rng) below(n int) int {
 // Picks returns k random numbers below n. They may repeat.
 func (v *View) Picks(n, k int) []int {
 	chance := rng{v.Seed}
+	v.Computes(k)
 	list := make([]int, k)
 	for i := range list {
 		list[i] = chance.below(n)
@@ -27,6 +28,7 @@ const sampleSparse = 3
 func (v *View) Sample(n, k int) []int {
 	chance := rng{v.Seed}
 	k = min(k, n)
+	v.Computes(k)
 	list := make([]int, 0, k)
 	if k*sampleSparse > n {
 		for i := range n {

@@ -38,7 +38,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 		if !bytes.HasPrefix(it.Key, prefix) {
 			return false
 		}
-		if glob.Match(pattern, it.Key) && v.live(&it) {
+		if v.Matches(pattern, it.Key) && v.live(&it) {
 			keys = append(keys, it.Key)
 		}
 		return true
@@ -50,7 +50,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 	var names arena
 	v.eachWith(prefix, func(it *mvcc.Item) bool {
-		if glob.Match(pattern, it.Key) && v.live(it) {
+		if v.Matches(pattern, it.Key) && v.live(it) {
 			keys = append(keys, names.copy(it.Key))
 		}
 		return true
@@ -113,7 +113,7 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 		}
 		next = v.scan(next, min(count, pauseEvery), func(it mvcc.Item) {
 			v.Walked(1)
-			if (pattern == nil || glob.Match(pattern, it.Key)) && v.live(&it) {
+			if (pattern == nil || v.Matches(pattern, it.Key)) && v.live(&it) {
 				it.Key = v.stay(it.Key)
 				fn(it)
 			}
@@ -152,7 +152,7 @@ func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 		return false
 	}
 	v.eachWith(prefix, func(it *mvcc.Item) bool {
-		if glob.Match(pattern, it.Key) && v.live(it) {
+		if v.Matches(pattern, it.Key) && v.live(it) {
 			it.Key = v.stay(it.Key)
 			fn(*it)
 		}

@@ -181,7 +181,7 @@ func (s *Stream) Make() {
 
 // Content returns the present content of the stream. The key must exist, and the content is valid until the next change.
 func (s *Stream) Content() StreamContent {
-	return StreamContent{c: s.now(), tx: s.tx}
+	return StreamContent{c: s.searched(), tx: s.tx}
 }
 
 func (s *Stream) putSide(major uint64, name, value []byte) {

@@ -80,12 +80,14 @@ func (c *StreamContent) eachRun(group []byte, from StreamID, fn func(list []Stre
 			rank--
 		}
 	}
+	c.work().more(stepsOfSort + len(group)/bytesCopiedOfStep)
 	list := make([]StreamPending, 0, runMax)
 	c.c.Side.Ascend(rank, func(e *mvcc.Element) bool {
 		if e.Major != sideRun || !hasPrefix(e.Name, prefix) {
 			return false
 		}
 		list = readPendingRun(list[:0], runID(e.Name[len(prefix):]), e.Value)
+		c.work().more(len(list) * (2*stepsOfWalk + len(list[0].Consumer)/bytesOfStep))
 		return fn(list)
 	})
 }
@@ -142,6 +144,7 @@ func (s *Stream) EditPending(group []byte) *PendingEditor {
 
 // seek makes the run that has an id, or would have it, the present one.
 func (e *PendingEditor) seek(id StreamID) {
+	e.s.tx.work.more(stepsOfLookup + (len(e.prefix)+len(e.was))/bytesOfStep)
 	if e.held && e.covers(id) {
 		return
 	}

@@ -41,6 +41,22 @@ func (c *StreamContent) value(e *mvcc.Element) []byte {
 	return c.view.ElementValue(&c.c, e)
 }
 
+// work returns the meter of the request or view.
+func (c *StreamContent) work() meter {
+	switch {
+	case c.tx != nil:
+		return c.tx.work
+	case c.view != nil:
+		return c.view.work
+	}
+	return meter{}
+}
+
+// delivers counts an entry of a reply. Members that make no reply must count the same.
+func (c *StreamContent) delivers(e *mvcc.Element) {
+	c.work().more(stepsOfLookup + e.Len()/bytesCopiedOfStep)
+}
+
 // Len returns the number of entries.
 func (c *StreamContent) Len() int { return c.c.Len() }
 
@@ -63,6 +79,7 @@ func (c *StreamContent) rank(id StreamID) int {
 
 // Has reports whether there is an entry with that id.
 func (c *StreamContent) Has(id StreamID) bool {
+	c.work().more(stepsOfLookup)
 	at := id.place()
 	_, ok := c.c.Find(at.Major, at.Name)
 	return ok
@@ -122,6 +139,7 @@ func (c *StreamContent) Range(from, to StreamID, count int, down bool, fn func(*
 	}
 	var entry StreamEntry
 	each := func(e *mvcc.Element) bool {
+		c.delivers(e)
 		c.entry(e, &entry)
 		fn(&entry)
 		n--
@@ -151,6 +169,7 @@ func (c *StreamContent) IDs(rank, n int, fn func(StreamID)) {
 		return
 	}
 	c.c.Ascend(rank, func(e *mvcc.Element) bool {
+		c.delivers(e)
 		fn(entryID(e))
 		n--
 		return n > 0
@@ -164,6 +183,7 @@ func (c *StreamContent) From(rank, n int, fn func(*StreamEntry)) {
 	}
 	var entry StreamEntry
 	c.c.Ascend(rank, func(e *mvcc.Element) bool {
+		c.delivers(e)
 		c.entry(e, &entry)
 		fn(&entry)
 		n--
@@ -171,11 +191,12 @@ func (c *StreamContent) From(rank, n int, fn func(*StreamEntry)) {
 	})
 }
 
-// One reads the entry with an id; false if there is none.
+// One reads the entry with an id; false if there is none. If into is nil, it only counts the steps.
 func (c *StreamContent) One(id StreamID, into *StreamEntry) bool {
 	at := id.place()
 	e, ok := c.c.Find(at.Major, at.Name)
-	if ok {
+	c.work().more(stepsOfSort)
+	if c.delivers(&e); ok && into != nil {
 		c.entry(&e, into)
 	}
 	return ok
@@ -186,6 +207,7 @@ func (c *StreamContent) One(id StreamID, into *StreamEntry) bool {
 func (c *StreamContent) sides(major uint64, prefix, from []byte, fn func(name []byte, e *mvcc.Element) bool) {
 	rank, _ := c.c.Side.Rank(major, append(prefix[:len(prefix):len(prefix)], from...))
 	c.c.Side.Ascend(rank, func(e *mvcc.Element) bool {
+		c.work().more(stepsOfLookup + len(e.Name)/bytesOfStep)
 		return e.Major == major && bytes.HasPrefix(e.Name, prefix) && fn(e.Name[len(prefix):], e)
 	})
 }

@@ -206,6 +206,7 @@ func (tx *Tx) IncrementFloat(key, delta []byte) ([]byte, error) {
 		old = tx.Value(it)
 		a.Deadline, a.Lease = it.Deadline, it.Lease
 	}
+	tx.Numbers(old, delta)
 	sum, err := FloatSum(old, delta)
 	if err != nil {
 		return nil, err

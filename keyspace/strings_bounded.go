@@ -157,6 +157,7 @@ func (tx *Tx) IncrementFloatWithin(key []byte, s FloatStep, l Life) (sum, added 
 	}
 	x := newFloat()
 	if there {
+		tx.Numbers(tx.Value(it))
 		if x, there = ParseFloat(tx.Value(it)); !there {
 			return nil, nil, ErrNotFloat
 		}

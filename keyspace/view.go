@@ -195,6 +195,7 @@ func (v *View) Peek(it mvcc.Item) []byte {
 		v.allowance.Take(it.Len)
 	}
 	v.gapped = v.gapped || it.MayHaveGaps()
+	v.loads(it.Len)
 	b, err := v.mv.Load(it)
 	if err != nil {
 		panic(&DiskError{err})

@@ -1,5 +1,11 @@
 package keyspace
 
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/internal/glob"
+)
+
 // A script is stopped after a number of steps. One step is about 5 ns. Its commands count for what they walk over, read and change, even if
 // that is not in the reply. The count depends on the data only, and not on where it is or what was read before. So it is the same on every
 // replica.
@@ -7,6 +13,7 @@ const (
 	stepsOfWalk   = 10  // for each element or key that is passed
 	stepsOfLookup = 40  // for each look-up by name
 	stepsOfSort   = 100 // for each member of a result that is sorted
+	stepsOfReply  = 20  // for each element of a reply
 	stepsOfChange = 100
 	bytesOfStep   = 16
 )
@@ -58,3 +65,32 @@ func (v *View) Read(bytes int) { v.work.read(bytes) }
 
 // Copies counts bytes that a command is about to copy, for its reply or its result.
 func (tx *Tx) Copies(bytes int) { tx.work.more(bytes / bytesCopiedOfStep) }
+
+// Matches reports whether a name matches a pattern. That may take the product of their lengths, so its steps are counted.
+func (v *View) Matches(pattern, name []byte) bool {
+	return glob.MatchCounted(pattern, name, v.work.more)
+}
+
+// Computes counts n elements for which a place or a distance is computed.
+func (v *View) Computes(n int) { v.work.more(n * stepsOfSort) }
+
+// loads counts a value that is read from disk. That differs between members, so it counts for readers only.
+func (v *View) loads(bytes int) {
+	if v.reader {
+		v.work.budget.spend(int64(stepsOfRecord + bytes/bytesOfStep))
+	}
+}
+
+// stepsOfDigit is for each digit of a number with a fraction that is read or written exactly.
+const stepsOfDigit = 20
+
+// Numbers counts texts that may be such numbers. One with a long exponent stands for thousands of digits.
+func (tx *Tx) Numbers(texts ...[]byte) {
+	for _, b := range texts {
+		digits := min(len(b), floatBytesMax)
+		if e := bytes.IndexAny(b[:digits], "eEpP"); e > 0 && b[0] <= '9' && len(b)-e > len("e-99") {
+			digits = floatBytesMax
+		}
+		tx.work.more(stepsOfSort + digits*stepsOfDigit)
+	}
+}

@@ -17,13 +17,45 @@
 // Bytes are unsigned. Redis compares C's plain chars, so its own answer for a range that crosses 0x80 depends on the processor.
 package glob
 
+import "bytes"
+
 // Match reports whether s matches pattern. It allocates nothing.
 //
 // As in Redis, only the single star matches the empty string; `**` needs a byte.
-func Match(pattern, s []byte) bool { return match(pattern, s, false) }
+func Match(pattern, s []byte) bool { return match(pattern, s, false, nil) }
+
+// MatchCounted is Match, and tells count about its steps while it works, so that count can end it by a panic. A step is one byte of the pattern
+// that is tried. Whether a request in the log succeeds depends on their number, so it never changes.
+func MatchCounted(pattern, s []byte, count func(steps int)) bool {
+	t := tally{count: count}
+	matches := match(pattern, s, false, &t)
+	count(t.steps)
+	return matches
+}
+
+const (
+	countEvery    = 1 << 16 // steps
+	skippedOfStep = 16      // bytes that the search for one byte passes in a step
+)
+
+// tally gathers steps. A nil tally counts nothing.
+type tally struct {
+	steps int
+	count func(int)
+}
+
+func (t *tally) add(steps int) {
+	if t == nil {
+		return
+	}
+	if t.steps += steps; t.steps > countEvery {
+		t.count(t.steps)
+		t.steps = 0
+	}
+}
 
 // MatchFold is Match without regard to the case of ASCII letters. A byte escaped inside a class is compared exactly, as Redis does.
-func MatchFold(pattern, s []byte) bool { return match(pattern, s, true) }
+func MatchFold(pattern, s []byte) bool { return match(pattern, s, true, nil) }
 
 // LiteralPrefix returns the bytes that every match of pattern starts with, and whether they are the only match. The prefix
 // shares pattern's memory unless an escape had to be removed from it.
@@ -60,7 +92,7 @@ func LiteralPrefix(pattern []byte) (prefix []byte, exact bool) {
 // the recursion there and the work here.
 const starsMax = 1000
 
-func match(pattern, s []byte, fold bool) bool {
+func match(pattern, s []byte, fold bool, t *tally) bool {
 	if len(s) == 0 {
 		return len(pattern) == 0 || (len(pattern) == 1 && pattern[0] == '*')
 	}
@@ -70,6 +102,7 @@ func match(pattern, s []byte, fold bool) bool {
 	for i < len(s) {
 		if p < len(pattern) && pattern[p] == '*' {
 			for p < len(pattern) && pattern[p] == '*' {
+				t.add(1)
 				p++
 			}
 			if p == len(pattern) {
@@ -82,7 +115,8 @@ func match(pattern, s []byte, fold bool) bool {
 			continue
 		}
 		if p < len(pattern) {
-			if next, ok := one(pattern, p, s[i], fold); ok {
+			next, ok := one(pattern, p, s[i], fold)
+			if t.add(next - p); ok {
 				p, i = next, i+1
 				continue
 			}
@@ -91,9 +125,18 @@ func match(pattern, s []byte, fold bool) bool {
 			return false
 		}
 		mark++
+		if b := pattern[star]; !fold && b != '?' && b != '[' && b != '\\' && mark < len(s) && s[mark] != b { // only this byte can end the star
+			skipped := bytes.IndexByte(s[mark:], b)
+			if skipped < 0 {
+				skipped = len(s) - mark
+			}
+			mark += skipped
+			t.add(1 + skipped/skippedOfStep)
+		}
 		p, i = star, mark
 	}
 	for p < len(pattern) && pattern[p] == '*' {
+		t.add(1)
 		p++
 	}
 	return p == len(pattern)
