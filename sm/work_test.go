@@ -160,3 +160,33 @@ func TestGapsAreZeros(t *testing.T) {
 		}
 	}
 }
+
+// TestStepsWithoutReply: a member that makes no reply refuses a block from the same command on.
+func TestStepsWithoutReply(t *testing.T) {
+	lines := append([]string{
+		"XREADGROUP GROUP g a STREAMS x >", "XCLAIM x g b 0 1 2 2", "XAUTOCLAIM x g a 0 -", "XREADGROUP GROUP g a STREAMS x 0",
+		"XREADGROUP GROUP g b CLAIM 0 STREAMS x >", "HGETDEL h FIELDS 1 f", "LPOP l 3", "BITCOUNT long",
+	}, slices.Repeat([]string{"INCRBYFLOAT n 1"}, 100)...)
+	heard, unheard := newWorkRig(t, NewestSemantics), newWorkRig(t, NewestSemantics)
+	for _, line := range []string{"XADD x 1 f v", "XADD x 2 f " + strings.Repeat("v", 1000), "XGROUP CREATE x g 0", " CONFIG request-steps-max 20000"} {
+		unheard.expect(unheard.do(line), heard.do(line))
+	}
+	if got := heard.multi(nil, lines...); !strings.Contains(got, "$1|1|") || !strings.HasSuffix(got, tooSlow) {
+		t.Fatalf("the budget does not end among the increments: %s", got)
+	}
+	var ops []Op
+	for _, line := range lines {
+		ops = append(ops, Op{Args: words(line)})
+	}
+	unheard.apply(SealBatch(nil, unheard.header(1), AppendMulti(nil, nil, ops)))
+	unheard.expect(unheard.do("GET n"), heard.do("GET n"))
+}
+
+func TestPatternsCountSteps(t *testing.T) {
+	r := newWorkRig(t, NewestSemantics)
+	long, pattern := strings.Repeat("x", 2000), "*"+strings.Repeat("?", 1000)+"y"
+	r.do("SADD " + long + " " + long)
+	r.expect(r.do("KEYS *y"), "*0|")
+	r.expect(r.do("KEYS "+pattern), tooSlow)
+	r.expect(r.do("SSCAN "+long+" 0 MATCH "+pattern), tooSlow)
+}
