@@ -17,32 +17,35 @@ import (
 // libraryOverhead is how many bytes each library counts for in addition. It limits their number to some thousands.
 const libraryOverhead = 16 << 10
 
+// stepsOfShelving is what each stored function costs a request that loads libraries.
+const stepsOfShelving = 10
+
 // library is a compiled library with the functions that it registered when it ran.
 type library struct {
 	*script.Library
 	code      string
 	functions []script.Function
 	cost      script.Cost // of compiling and running it
-	fault     error       // why it does not load; then it has only its code
+	fault     error       // why it does not load; then it has only its code and cost
 }
 
 // load compiles the code of a library, and runs it to see which functions it registers.
 func (s *Scripting) load(code string, limits keyspace.ScriptLimits) *library {
 	compiled, err := script.CompileLibrary(code, script.Limits(limits))
 	if err != nil {
-		return &library{code: code, fault: scriptFault(err)}
+		return &library{code: code, fault: scriptFault(err), cost: script.Cost{Steps: int64(len(code)) * stepsOfFaultyByte}}
 	}
 	e := s.take(ofFunctions)
-	list, cost, err := e.engine.Functions(compiled, script.Limits(limits))
+	list, bytes, err := e.engine.Functions(compiled, script.Limits(limits))
+	cost := script.Cost{Steps: e.engine.Steps(), Bytes: libraryOverhead + bytes}
+	cost.Add(compiled.Cost)
 	s.give(e)
 	if err != nil {
-		return &library{code: code, fault: loadFault(err)}
+		return &library{code: code, fault: loadFault(err), cost: cost}
 	}
 	if slices.ContainsFunc(list, func(f script.Function) bool { return f.Flags&script.NoWrites != 0 }) {
 		s.anyQuiet.Store(true)
 	}
-	cost.Add(compiled.Cost)
-	cost.Bytes += libraryOverhead
 	return &library{Library: compiled, code: code, functions: list, cost: cost}
 }
 
@@ -172,16 +175,20 @@ func (c *WriteCall) addLibraries(codes []string, replace bool) (name string, err
 	all := *c.Scripting.shelfOf(c.Tx.Libraries(), limits)
 	all.libraries, all.functions, all.faulty = maps.Clone(all.libraries), maps.Clone(all.functions), slices.Clone(all.faulty)
 	var spent script.Cost // also on libraries that later ones replace
+	if limits.Strict {
+		shelving := int64(len(all.functions)) * stepsOfShelving
+		defer func() { c.Tx.Budget().Add(shelving + spent.Steps) }()
+	}
 	for _, code := range codes {
 		l := c.Scripting.load(code, limits)
-		if l.fault != nil {
+		if spent.Add(l.cost); l.fault != nil {
 			return "", l.fault
 		}
 		name = l.Name
 		if err := all.admit(l, replace); err != nil {
 			return name, err
 		}
-		if spent.Add(l.cost); !spent.Within(script.Limits(limits)) || !all.cost.Within(script.Limits(limits)) {
+		if !spent.Within(script.Limits(limits)) || !all.cost.Within(script.Limits(limits)) {
 			return name, errLibrariesLarge
 		}
 		switch err := c.Tx.PutLibrary(keyspace.Library{Name: name, Code: code}); {

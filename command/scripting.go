@@ -58,6 +58,13 @@ const (
 	ofFunctions
 )
 
+func (e *nested) budget() *keyspace.Budget {
+	if e.Tx != nil {
+		return e.Tx.Budget()
+	}
+	return e.View.Budget()
+}
+
 // passed reports whether compaction has removed the state that the script reads.
 func (e *nested) passed() bool { return e.rests && e.View.Passed() }
 
@@ -103,6 +110,29 @@ func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimit
 	return c, nil
 }
 
+// stepsOfFaultyByte is what each byte of a text counts for that does not compile.
+const stepsOfFaultyByte = 100
+
+// compileFree is how many steps of compiling a stored script do not count for a request. Larger scripts soon push each other out of the cache.
+const compileFree = 2_000_000
+
+// compile is script for a command, whose error is the reply. The request's budget pays for new and for large texts, whether this node has
+// them in its cache or not.
+func (s *Scripting) compile(hash []byte, text string, stored bool, limits keyspace.ScriptLimits, b *keyspace.Budget) (*script.Script, error) {
+	if !limits.Strict {
+		b = nil
+	}
+	c, err := s.script(hash, text, limits)
+	if err != nil {
+		b.Add(int64(len(text)) * stepsOfFaultyByte)
+		return nil, scriptFault(err)
+	}
+	if !stored || c.Cost.Steps > compileFree {
+		b.Add(c.Cost.Steps)
+	}
+	return c, nil
+}
+
 func (s *Scripting) take(kind engineKind) *nested {
 	make := script.NewEngine
 	if kind == ofFunctions {
@@ -141,8 +171,9 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 	prepare(e)
 	e.function = r.Function
 	r.Commands, r.Limits = by.commands(&e.Nested), script.Limits(limits)
+	var budget *keyspace.Budget
 	if limits.Strict {
-		e.read.reply.Most = limits.Bytes
+		e.read.reply.Most, budget = limits.Bytes, e.budget()
 	}
 	if heard {
 		e.witness = s.Seen
@@ -150,7 +181,9 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 			r.Log = e.note
 		}
 	}
+	before := budget.Add(limits.Steps) // they stay spent if a command ends the script by a panic
 	v, err := s.start(e, &r)
+	budget.Settle(before, e.engine.Steps())
 	if e.passed() {
 		s.give(e)
 		return resp.None, mvcc.ErrCompacted

@@ -107,9 +107,9 @@ func eval(c *WriteCall) (resp.Value, error) {
 	if !kept {
 		text = string(c.At(1))
 	}
-	s, err := c.Scripting.script(hash, text, c.Tx.ScriptLimits())
+	s, err := c.Scripting.compile(hash, text, kept, c.Tx.ScriptLimits(), c.Tx.Budget())
 	if err != nil {
-		return resp.None, scriptFault(err)
+		return resp.None, err
 	}
 	if !kept {
 		if err := c.Tx.KeepScript(string(hash), text, false); err != nil && !errors.Is(err, keyspace.ErrScriptsFull) { // the script runs even if there is no room to store it
@@ -130,9 +130,9 @@ func evalSHA(c *WriteCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, errNoScript
 	}
-	s, err := c.Scripting.script(hash, text, c.Tx.ScriptLimits())
+	s, err := c.Scripting.compile(hash, text, true, c.Tx.ScriptLimits(), c.Tx.Budget())
 	if err != nil {
-		return resp.None, scriptFault(err)
+		return resp.None, err
 	}
 	return c.runFlagged(script.Run{Script: s, Keys: keys, Args: others}, s.Flags)
 }
@@ -154,7 +154,7 @@ func (c *WriteCall) runFlagged(r script.Run, flags script.Flags) (resp.Value, er
 
 func evalRO(c *ReadCall) (resp.Value, error) {
 	var h scriptHash
-	return c.readScript(h.of(c.At(1)), string(c.At(1)))
+	return c.readScript(h.of(c.At(1)), string(c.At(1)), false)
 }
 
 func evalSHARO(c *ReadCall) (resp.Value, error) {
@@ -164,18 +164,18 @@ func evalSHARO(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, errNoScript
 	}
-	return c.readScript(hash, text)
+	return c.readScript(hash, text, true)
 }
 
-func (c *ReadCall) readScript(hash []byte, text string) (resp.Value, error) {
+func (c *ReadCall) readScript(hash []byte, text string, stored bool) (resp.Value, error) {
 	keys, others, err := c.keysOfScript()
 	if err != nil {
 		return resp.None, err
 	}
-	s, err := c.Scripting.script(hash, text, c.View.ScriptLimits())
+	s, err := c.Scripting.compile(hash, text, stored, c.View.ScriptLimits(), c.View.Budget())
 	switch {
 	case err != nil:
-		return resp.None, scriptFault(err)
+		return resp.None, err
 	case s.Flags&(script.Shebang|script.NoWrites) == script.Shebang:
 		return resp.None, errScriptWrites
 	}
@@ -224,8 +224,8 @@ func scriptFault(err error) error {
 
 func scriptLoad(c *WriteCall) (resp.Value, error) {
 	hash, text := script.Hash(c.At(2)), string(c.At(2))
-	if _, err := c.Scripting.script([]byte(hash), text, c.Tx.ScriptLimits()); err != nil {
-		return resp.None, scriptFault(err)
+	if _, err := c.Scripting.compile([]byte(hash), text, false, c.Tx.ScriptLimits(), c.Tx.Budget()); err != nil {
+		return resp.None, err
 	}
 	if err := c.Tx.KeepScript(hash, text, true); err != nil {
 		return resp.None, err

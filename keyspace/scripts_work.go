@@ -27,3 +27,24 @@ func (tx *Tx) HoldMessage(channel, text []byte) {
 		tx.allowance.Take(messageBytes + 2*(len(channel)+len(text)))
 	}
 }
+
+// Each script has its own limit, but a MULTI block may have thousands. So their steps count for the budget of the request too. A script is
+// never ended for that: only the commands behind it are refused.
+
+// Add counts steps that only later commands are refused for. It returns the steps that were spent before.
+func (b *Budget) Add(steps int64) (before int64) {
+	if b == nil {
+		return 0
+	}
+	before = b.spent
+	b.spent += min(steps, spendMax)
+	b.before = b.spent
+	return before
+}
+
+// Settle replaces all steps since a call of Add, which returned before.
+func (b *Budget) Settle(before, steps int64) {
+	if b != nil {
+		b.spent = before + steps
+	}
+}

@@ -38,6 +38,7 @@ type Engine struct {
 
 	run    Run
 	result resp.Value
+	steps  int64 // of the last run
 
 	argv  [][]byte
 	text  []byte
@@ -101,6 +102,9 @@ func (e *Engine) Run(r Run) (resp.Value, error) {
 	return e.result, nil
 }
 
+// Steps returns how many steps the last run took, however it ended.
+func (e *Engine) Steps() int64 { return e.steps }
+
 // ended returns the results of a run that ended with an error.
 func (e *Engine) ended(err error) (resp.Value, error) {
 	var raised *lua.Error
@@ -133,8 +137,9 @@ const (
 
 // forget drops everything that belongs to the caller of Run.
 func (e *Engine) forget() {
-	if _, made := e.state.Used(); made+e.code > stateKeepMax {
-		*e = Engine{functions: e.functions}
+	steps, made := e.state.Used()
+	if e.steps = steps; made+e.code > stateKeepMax {
+		*e = Engine{functions: e.functions, steps: steps}
 		return
 	}
 	e.run, e.commands, e.result, e.registry.list = Run{}, nil, resp.None, nil

@@ -112,8 +112,8 @@ func (r *registry) find(name string) *Function {
 // NewFunctionEngine returns an engine for functions. Functions get their keys and arguments as parameters.
 func NewFunctionEngine() *Engine { return &Engine{functions: true} }
 
-// Functions runs a library's code. It returns the functions that the code registers, with the steps of the run and the bytes of the list.
-func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, cost Cost, err error) {
+// Functions runs a library's code. It returns the functions that the code registers, and the bytes that they take.
+func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, bytes int64, err error) {
 	if e.state == nil || e.strict != limits.Strict {
 		e.prepare(limits.Strict)
 	}
@@ -122,20 +122,19 @@ func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, cost
 	e.state.OnPause(nil)
 	_, err = e.state.Run(e.state.NewFunction(func(c *lua.Call) { e.register(c, l) }), limits)
 	if raised, ok := err.(*lua.Error); ok {
-		return nil, cost, Error("ERR Error registering functions: " + oneLine(textOf(raised)))
+		return nil, 0, Error("ERR Error registering functions: " + oneLine(textOf(raised)))
 	}
 	if err != nil {
-		return nil, cost, err
+		return nil, 0, err
 	}
 	if list = e.registry.list; len(list) == 0 {
-		return nil, cost, Error("ERR No functions registered")
+		return nil, 0, Error("ERR No functions registered")
 	}
-	cost.Steps, _ = e.state.Used()
 	for i := range list {
 		list[i].callback = lua.Nil // it would keep the values of this run
-		cost.Bytes += int64(list[i].size())
+		bytes += int64(list[i].size())
 	}
-	return list, cost, nil
+	return list, bytes, nil
 }
 
 // addRegistry makes the globals that a library sees while it registers its functions: only a table redis, with a few functions.

@@ -40,6 +40,8 @@ func BenchmarkScripts(b *testing.B) {
 		for _, batch := range benchBatches {
 			b.Run(fmt.Sprintf("%s/batch=%d", c.name, batch), func(b *testing.B) {
 				w := newBench(b)
+				w.add([]byte(SemanticsCommand), fmt.Append(nil, NewestSemantics))
+				w.flush()
 				w.m.ShowScripts(&heard{})
 				if c.text == "" {
 					w.measure(batch, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("INCR"), w.twelve("counter:", n)} })

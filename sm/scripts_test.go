@@ -157,3 +157,19 @@ func TestLibrariesTogetherAreLimited(t *testing.T) {
 		r.says("FUNCTION|LOAD|"+library("b"), "$1|b|")
 	}
 }
+
+// TestScriptsOfOneRequest: each script is within its limits, but those of a MULTI block share the budget of the request.
+func TestScriptsOfOneRequest(t *testing.T) {
+	r := scripted(t)
+	r.do(" CONFIG request-steps-max 1000000")
+	const slow = "repeat(type)(1)until(nil)"
+	r.do(" CONFIG script-steps-max 600000")
+	long := "return{" + strings.Repeat("1,", 3000)
+	for _, line := range []string{"EVAL " + slow + " 0", "SCRIPT LOAD " + long + "}", "SCRIPT LOAD " + long} {
+		if got := r.multi(nil, line, line, line); strings.Count(got, "request-steps-max") != 1 {
+			t.Errorf("%.40s three times: %s", line, got)
+		}
+	}
+	const quick = "EVAL return(1) 0"
+	r.expect(r.multi(nil, quick, quick, quick), "*3|:1|:1|:1|")
+}

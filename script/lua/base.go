@@ -1,6 +1,9 @@
 package lua
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // AddBase adds Lua's basic functions and coroutines to the globals. As in Redis, it leaves out functions that reach outside the script:
 // print, dofile, loadfile, setfenv, getfenv, newproxy.
@@ -179,7 +182,7 @@ func baseUnpack(c *Call) {
 		c.Errorf("too many results to unpack")
 	}
 	c.Charge(n)
-	c.out = c.out[:0]
+	c.out = slices.Grow(c.out[:0], n)
 	for i := from; i <= to; i++ {
 		c.out = append(c.out, t.GetInt(i))
 	}
