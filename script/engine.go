@@ -42,6 +42,7 @@ type Engine struct {
 
 	argv  [][]byte
 	text  []byte
+	paid  bool // text needs no further charge
 	reply []byte
 
 	lists  [4]lua.Texts // for replies that are short lists: most scripts read no more

@@ -151,8 +151,13 @@ func (e *Engine) roomForReply(c *lua.Call, reply resp.Value) {
 // shortArgumentsMax is how many bytes the arguments of a command may have before their copy is charged.
 const shortArgumentsMax = 1 << 10
 
-// roomForArguments charges for a copy of all arguments, and for the command that reads them. Then it makes the buffer.
+// roomForArguments charges for a copy of all arguments, and for the command that reads them. Then it makes the buffer. It does so
+// once for a call.
 func (e *Engine) roomForArguments(c *lua.Call) {
+	if e.paid {
+		return
+	}
+	e.paid = true
 	size := 0
 	for _, v := range c.Args() {
 		if s, is := v.Text(); is {
@@ -172,16 +177,17 @@ func (e *Engine) roomForArguments(c *lua.Call) {
 // arguments converts the arguments of the call into those of a command.
 func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
 	e.argv, e.text = e.argv[:0], e.text[:0]
-	unpaid := e.strict
+	e.paid = !e.strict
+	if c.Len() > shortArgumentsMax/numberLenMax {
+		e.roomForArguments(c)
+	}
 	for _, v := range c.Args() {
 		from := len(e.text)
 		if f, is := v.Number(); is {
-			c.Work(lua.FormatSteps(f))
 			e.text = appendNumber(e.text, f)
 		} else if s, is := v.Text(); is {
-			if unpaid && from+len(s) > shortArgumentsMax {
+			if from+len(s) > shortArgumentsMax {
 				e.roomForArguments(c)
-				unpaid = false
 			}
 			e.text = append(e.text, s...)
 		} else {

@@ -94,6 +94,10 @@ func (c *Call) Return(values ...Value) {
 		c.first[0] = values[0]
 		return
 	}
+	c.returnSeveral(values)
+}
+
+func (c *Call) returnSeveral(values []Value) {
 	c.out = append(c.out[:0], values...)
 	c.giveOut()
 }

@@ -91,8 +91,10 @@ func (s *State) ToNumber(v Value) (f float64, ok bool) {
 	}
 	text := v.str().text
 	f, ok = ParseNumber(text)
-	if s.limits.Strict {
-		s.Charge(ScanSteps(text, f))
+	if len(text) < len("1e309") { // too short to be slow
+		s.Work(workOfInteger)
+	} else {
+		s.Work(ScanSteps(text, f))
 	}
 	return f, ok
 }
