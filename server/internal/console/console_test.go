@@ -97,6 +97,11 @@ func TestLogin(t *testing.T) {
 	if got := keys(); got != 200 {
 		t.Errorf("with a session: %d", got)
 	}
+	request(c, "POST", Path+"logout", "{}", func(r *http.Request) { r.AddCookie(cookie) })
+	if got := keys(); got != 401 {
+		t.Errorf("with the cookie of a session that has logged out: %d", got)
+	}
+	cookie = login("secret").Cookies()[0]
 	n.password = "other"
 	if got := keys(); got != 401 {
 		t.Errorf("after a new password: %d", got)
@@ -127,6 +132,9 @@ func TestSessionsEnd(t *testing.T) {
 	}
 	if age := now.Sub(time.Unix(1e9, 0)); age < sessionMax-idleMax || age > sessionMax {
 		t.Errorf("a session in use lived for %v", age)
+	}
+	if _, ok := l.find("a", password, now.Add(time.Minute)); ok {
+		t.Error("a session in use lives beyond sessionMax")
 	}
 	l.open("b", "u", "p", now)
 	if _, ok := l.find("b", password, now.Add(idleMax+time.Second)); ok {
@@ -171,6 +179,17 @@ func TestMayAsk(t *testing.T) {
 		if got := mayAsk(strings.Fields(command)); got != want {
 			t.Errorf("%q: %t, want %t", command, got, want)
 		}
+	}
+}
+
+func TestWritesAreNotSent(t *testing.T) {
+	a, err := newConsole(t, &fakeNode{}).ask(t.Context(), 0, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.close()
+	if _, err := a.do("DEL", "k"); err == nil {
+		t.Error("DEL was sent")
 	}
 }
 

@@ -34,8 +34,9 @@ type Group struct {
 	NoLog    string   `json:"nolog,omitempty"`    // why the user does not get the log
 	NoCharts string   `json:"nocharts,omitempty"` // why the user does not get the charts
 
-	at    time.Time
-	works bool // this node can answer a linearizable read
+	at      time.Time
+	follows bool // the group copies a redis-server, and takes no writes of clients
+	works   bool // this node can answer a linearizable read
 }
 
 // Member is a row of the table, and its lines in the charts. Texts are empty where nothing is known.
@@ -210,7 +211,7 @@ func (c *Console) askMember(ctx context.Context, own *asker, m *Member, g *Group
 		defer other.close()
 		a = other
 	}
-	info, err := a.do("INFO", "server", "clients", "memory", "revisions") // all sections would take several times as long, on the loop of that member's clients
+	info, err := a.do("INFO", "server", "clients", "memory", "replication", "revisions") // all sections would take several times as long, on the loop of that member's clients
 	if err != nil {
 		return err
 	}
@@ -223,6 +224,7 @@ func (c *Console) askMember(ctx context.Context, own *asker, m *Member, g *Group
 	m.revision, _ = strconv.ParseUint(f["revision_current"], 10, 64)
 	if m.self {
 		g.Revision, g.Memory = f["revision_current"], client.Number(f["maxmemory"])
+		g.follows = f["slave_read_only"] == "1"
 	}
 	figures, err := a.do("RAFT", "FIGURES", strconv.FormatInt(int64(span/time.Second), 10))
 	if client.Refused(err) {

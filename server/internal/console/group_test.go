@@ -61,6 +61,16 @@ func TestMarks(t *testing.T) {
 	}
 }
 
+func TestFollowingGroupIsNotGreen(t *testing.T) {
+	g, err := newConsole(t, &fakeNode{replies: map[string]string{
+		"RAFT INFO": wire([]any{"node", "1"}), "RAFT MEMBERS": wire([]any{[]any{"node", "1", "role", "voter"}}),
+		"INFO server clients memory replication revisions": wire("slave_read_only:1\r\n"),
+	}}).readGroup(t.Context(), spanShort)
+	if err != nil || g.Verdict.State != "warn" || g.Members[0].State != "refuses writes" {
+		t.Errorf("%+v, %v", g, err)
+	}
+}
+
 func TestJournal(t *testing.T) {
 	var j Journal
 	log := slog.New(j.Handler(slog.NewTextHandler(new(strings.Builder), nil)))

@@ -52,6 +52,9 @@ func judge(g *Group, works bool) Verdict {
 	if v, ok := alarmed(g); ok {
 		return v
 	}
+	if g.follows {
+		return Verdict{State: "warn", Title: "Writes are refused: the group follows a redis-server.", Text: "`REPLICAOF NO ONE` ends that. " + count}
+	}
 	silent := slices.DeleteFunc(slices.Clone(g.Members), func(m Member) bool { return m.heard })
 	switch {
 	case len(silent) > 0:
@@ -121,6 +124,8 @@ func (m *Member) mark(g *Group) {
 		m.Mark, m.State = "bad", "refuses growing writes"
 	case has("FOREIGN"):
 		m.Mark, m.State = "bad", "is apart from its cluster"
+	case g.follows:
+		m.Mark, m.State = "warn", "refuses writes"
 	case has("LOWDISK"):
 		m.Mark, m.State = "warn", "disk nearly full"
 	default:

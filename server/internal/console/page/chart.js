@@ -38,10 +38,22 @@ function lostLines(lost, from, x, height, named) {
 	});
 }
 
+const nameMax = 15, letterWidth = 7;
+
+// short cuts a name that is too long for the end of a line. It keeps the part in which the names differ.
+function short(name, all) {
+	if (name.length <= nameMax) return name;
+	let same = 0;
+	while (same < name.length && all.every(other => other[same] === name[same])) same++;
+	const end = Math.min(name.length, Math.max(nameMax - 2, same + 4)), start = end - (nameMax - 2);
+	return `${start ? '…' : ''}${name.slice(start, end)}${end < name.length ? '…' : ''}`;
+}
+
 // lines draws a line for each node: [{name, colour, points: [[ms, value or null]]}], and a dashed one for a limit.
 export function lines({ from, to, series, lost, named, limit }) {
+	const label = s => short(s.name, series.map(other => other.name));
 	const draw = width => {
-		const right = width - 52, low = draw.height - bottom;
+		const right = width - 8 - letterWidth * Math.max(6, ...series.map(s => label(s).length)), low = draw.height - bottom;
 		const values = series.flatMap(s => s.points.map(p => p[1] ?? 0));
 		const highest = Math.max(...values, 0), near = limit && limit < 4 * highest; // a limit far above would press the lines down
 		const most = nice((near ? Math.max(limit, highest) : highest) || 1);
@@ -65,7 +77,7 @@ export function lines({ from, to, series, lost, named, limit }) {
 		let free = 0;
 		for (const end of ends) free = (end.y = Math.max(end.at + 3.5, free)) + 11;
 		const over = Math.max(0, free - 11 - low - 3.5); // names that would stand below the chart
-		for (const { s, y } of ends) out.push(el('text', { x: right + 5, y: y - over, class: `name c${s.colour}` }, s.name.slice(0, 8)));
+		for (const { s, y } of ends) out.push(el('text', { x: right + 5, y: y - over, class: `name c${s.colour}` }, label(s)));
 		return out;
 	};
 	draw.height = 100;
