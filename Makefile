@@ -1,6 +1,6 @@
 # The commands of this project, each one line that can be typed as well.
 
-.PHONY: build package test race ci lint crash chaos failover goredis smoke compat differential extremes bench bench-memory bench-elements bench-compaction bench-cluster bigkeys docs
+.PHONY: build package package-cluster test race ci lint crash chaos failover goredis smoke compat differential extremes bench bench-memory bench-elements bench-compaction bench-cluster bigkeys docs
 
 build:
 	go build -o redoubt ./cmd/redoubt
@@ -8,6 +8,10 @@ build:
 # What users install, into dist/out; ARCHS="amd64 arm64" for other architectures than this machine's.
 package:
 	bash dist/package.sh
+
+# The package on three machines, which are namespaces; it needs root.
+package-cluster: package
+	bash test/dist/cluster.sh "$$(ls -t dist/out/redoubt_*_$$(dpkg --print-architecture).deb | head -n 1)"
 
 test:
 	go test ./...
