@@ -63,6 +63,9 @@ func (s *Session) dispatch(args [][]byte) bool {
 		s.reply(s.endedBy(args, refusal))
 		return true
 	}
+	if stats := svc.stats.Slots.Load(); stats != nil {
+		s.countRequest(stats, e, args)
+	}
 	if e.RunsScript() {
 		if r := s.refusal(); !r.IsNone() {
 			args[0] = []byte(e.Short(!bytes.HasPrefix(r.Text(), []byte("OOM"))))

@@ -42,6 +42,7 @@ func (svc *Service) applyConf([]string) {
 	svc.stats.Slow.Configure(time.Duration(view.Int("slowlog-log-slower-than"))*time.Microsecond, view.Int("slowlog-max-len"))
 	svc.evictClients(svc.clientMemory.setLimit(clientsMemory(view), svc.memory/lastResortShare), nil)
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
+	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.histograms.Store(view.Bool("latency-tracking"))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))
 }

@@ -282,6 +282,9 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 	if view.Need() == 0 {
 		svc.account(op.s, op.entry, op.args, end-start, v.IsError())
 		svc.hub.tell(view.Misses())
+		if stats := svc.stats.Slots.Load(); stats != nil {
+			countReply(stats, spec, op.args, end-start, len(v.Encode(op.proto)))
+		}
 	}
 	return v, end
 }

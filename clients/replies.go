@@ -106,6 +106,9 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 		}
 	} else if op.Spec != nil {
 		l.accountWrite(s, op, len(reply) > 0 && reply[0] == '-')
+		if stats := l.svc.stats.Slots.Load(); stats != nil {
+			countReply(stats, op.Spec, op.Args, l.svc.writer.ApplyTime(), len(reply))
+		}
 	}
 	counts := op.Kind != sm.OpReply && op.Long == nil // else it was counted when it was made, or is the end of a reply
 	if counts && !mute && !s.closed && len(reply) > 0 && reply[0] == '-' {

@@ -53,7 +53,6 @@ func laterDirectives() map[string]elsewhere {
 		"log-format":                        {"legacy", "The log has one format."},
 		"log-timestamp-format":              {"legacy", "The log has one format."},
 		"mptcp":                             {"no", whyNewer},
-		"cluster-slot-stats-enabled":        {"no", whyCluster},
 		"replica-weighting-factor":          {"2", whyNewer},
 		"active-client-balancing":           {"yes", whyNewer},
 	}

@@ -43,6 +43,8 @@ func redoubtDirectives() []Directive {
 			Summary: "Largest size of this node's data on disk. While they take more, all members refuse writes that grow the data, with -NOSPACE; 0 is no quota."},
 		{Name: "ballast-size", Kind: Memory, Max: math.MaxInt64, Default: "64mb", Scope: Node, Meaning: Active,
 			Summary: "Size of a file in `dir` that only reserves space. A start that finds the disk full removes it."},
+		{Name: "cluster-slot-stats-enabled", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Whether this node counts time and traffic by hash slot, for CLUSTER SLOT-STATS, and commands with keys of several slots, for INFO cluster."},
 		{Name: "tls-cluster-allowed-names", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "Names and IP addresses, separated by spaces. The Raft port accepts only certificates with one of them. If it is not set, it accepts every certificate of tls-ca-cert-file, including those of clients."},
 		{Name: "max-request-size", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "64mb", Scope: Node, Mutable: true, Meaning: Active,

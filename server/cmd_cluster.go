@@ -6,6 +6,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // refusedOfSlots are the subcommands of CLUSTER that change slots or nodes, or ask for the keys of a slot. They are refused, because every
@@ -52,10 +53,13 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		shown("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
 		shown("SHARDS", "", "Returns the members as one shard.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
 		shown("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
+		declare.Hinted("request_policy:all_shards", declare.Hinted("nondeterministic_output", declare.Costing("O(N) with N being the number of keys.",
+			shown("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>", "Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats)))),
 		shown("SLOTS", "", "Returns the members that answer, the leader first, as those that have all slots.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
 		declare.Help[*clients.Session]("5.0.0", "CLUSTER", acl.Slow,
 			"INFO", "    Return information about the cluster.",
 			"MYID", "    Return the node id.",
+			"SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC])", "    Return the keys, memory and load of slots.",
 			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS", "    Answer as a Redis Cluster of one shard, with cluster-enabled."),
 	}
 	for _, c := range refusedOfSlots {
@@ -85,8 +89,8 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 		w.field("cluster_enabled", 0)
 	}
 	w.field("cluster_state", state)
-	w.field("cluster_slots_assigned", slotCount)
-	w.field("cluster_slots_ok", slotCount)
+	w.field("cluster_slots_assigned", slot.Count)
+	w.field("cluster_slots_ok", slot.Count)
 	w.field("cluster_slots_pfail", 0)
 	w.field("cluster_slots_fail", 0)
 	w.field("cluster_known_nodes", len(info.Members))

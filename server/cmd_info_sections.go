@@ -204,6 +204,9 @@ func infoErrorStats(srv *Server, w *infoWriter) {
 
 func infoCluster(srv *Server, w *infoWriter) {
 	w.field("cluster_enabled", boolNumber(srv.showsCluster()))
+	if stats := srv.stats.Slots.Load(); stats != nil {
+		w.field("cluster_crossslot_requests", stats.Cross.Load())
+	}
 }
 
 func infoRaft(srv *Server, w *infoWriter) {

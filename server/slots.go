@@ -11,13 +11,12 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // With cluster-enabled, clients see the group as a Redis Cluster of one shard: the leader is the master of all slots, and the other nodes are its
 // replicas. This only tells clients where the nodes are. Every node still takes every command, so no client is redirected by MOVED, and one command
 // may use keys of several slots.
-
-const slotCount = 16384
 
 var (
 	errNoSlots     = resp.Error("ERR This instance has cluster support disabled")
@@ -104,7 +103,7 @@ func (srv *Server) shard(secure bool) []shardNode {
 
 // clusterSlots runs CLUSTER SLOTS. It leaves out members that do not answer, as Redis does, since clients send reads to all nodes in the reply.
 func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
-	shard := []resp.Value{resp.Int(0), resp.Int(slotCount - 1)}
+	shard := []resp.Value{resp.Int(0), resp.Int(slot.Count - 1)}
 	for _, n := range srv.shard(s.Peer().TLS) {
 		if n.up {
 			shard = append(shard, resp.Array(resp.BulkString(n.host), resp.Int(int64(n.port)), resp.BulkString(n.id), resp.Map()))
@@ -139,14 +138,14 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 	if nodes == nil {
 		return resp.Array()
 	}
-	return resp.Array(resp.Map(text("slots"), resp.Array(resp.Int(0), resp.Int(slotCount-1)), text("nodes"), resp.Array(nodes...)))
+	return resp.Array(resp.Map(text("slots"), resp.Array(resp.Int(0), resp.Int(slot.Count-1)), text("nodes"), resp.Array(nodes...)))
 }
 
 // line returns the node's line in CLUSTER NODES. A node that does not answer is marked fail? and not fail, since that is only this node's view.
 func (n *shardNode) line(master string, term uint64) string {
 	flags, of, link, slots := "slave", master, "connected", ""
 	if n.master {
-		flags, of, slots = "master", "-", fmt.Sprintf(" 0-%d", slotCount-1)
+		flags, of, slots = "master", "-", fmt.Sprintf(" 0-%d", slot.Count-1)
 	}
 	if n.self {
 		flags = "myself," + flags
@@ -183,21 +182,5 @@ func (srv *Server) clusterReplicas(s *clients.Session, args [][]byte) resp.Value
 }
 
 func clusterKeySlot(_ *clients.Session, args [][]byte) resp.Value {
-	return resp.Int(int64(keySlot(args[2])))
-}
-
-// keySlot returns the slot of a key, as Redis Cluster computes it: CRC16 modulo slotCount. If there is text between the first { and the next }, only that is hashed.
-func keySlot(key []byte) uint16 {
-	if _, tail, ok := bytes.Cut(key, []byte("{")); ok {
-		if tag, _, ok := bytes.Cut(tail, []byte("}")); ok && len(tag) > 0 {
-			key = tag
-		}
-	}
-	var crc uint16
-	for _, b := range key { // CRC16 by the polynomial x^16 + x^12 + x^5 + 1
-		x := crc>>8 ^ uint16(b)
-		x ^= x >> 4
-		crc = crc<<8 ^ x<<12 ^ x<<5 ^ x
-	}
-	return crc % slotCount
+	return resp.Int(int64(slot.Of(args[2])))
 }

@@ -11,6 +11,8 @@ import (
 
 // Stats are the counters that INFO shows. CONFIG RESETSTAT resets them.
 type Stats struct {
+	Slots atomic.Pointer[SlotStats] // nil unless they are counted
+
 	Connections         atomic.Int64
 	RejectedConnections atomic.Int64
 	EvictedClients      atomic.Int64
@@ -70,6 +72,9 @@ func (st *Stats) Errors() map[string]int64 {
 
 // Reset sets the counters of clients and commands to zero.
 func (st *Stats) Reset() {
+	if old := st.Slots.Load(); old != nil {
+		st.Slots.CompareAndSwap(old, new(SlotStats))
+	}
 	for _, n := range []*atomic.Int64{&st.Connections, &st.RejectedConnections, &st.EvictedClients, &st.Copies, &st.Commands, &st.Unknown, &st.ProtocolErrors,
 		&st.InputBytes, &st.OutputBytes, &st.ErrorReplies} {
 		n.Store(0)

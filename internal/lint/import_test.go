@@ -20,7 +20,7 @@ var mayImport = map[string]string{
 
 	"internal/client":      "resp",
 	"internal/datadir":     "",
-	"internal/diagnostics": "resp",
+	"internal/diagnostics": "shards/slot resp",
 	"internal/exact":       "",
 	"internal/glob":        "",
 	"internal/lint":        "",
@@ -31,19 +31,21 @@ var mayImport = map[string]string{
 	"internal/diagnostics/histogram": "",
 
 	// The core.
+	"shards/slot": "",
+
 	"mvcc":                 "",
 	"mvcc/internal/slab":   "",
 	"mvcc/internal/ranked": "mvcc/internal/slab",
 
-	"keyspace":                  "mvcc lease rdb internal/glob",
+	"keyspace":                  "shards/slot mvcc lease rdb internal/glob",
 	"keyspace/geo":              "internal/exact",
 	"keyspace/internal/origins": "",
 
 	"script":     "resp resp/words",
 	"script/lua": "internal/exact",
 
-	"command": "keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
-	"sm":      "command keyspace mvcc lease acl resp",
+	"command": "shards/slot keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
+	"sm":      "shards/slot command keyspace mvcc lease acl resp",
 
 	// Raft knows entries as bytes only.
 	"replica":                   "",
@@ -54,6 +56,7 @@ var mayImport = map[string]string{
 	// The parts of a node that know no connection.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
+	"shards": "commit members sm command keyspace mvcc conf resp resp/words internal/client",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 
 	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
@@ -65,7 +68,7 @@ var mayImport = map[string]string{
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
-	"clients": `commit watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+	"clients": `shards shards/slot commit watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/diagnostics internal/glob internal/pool`,
 
 	"clients/accounts":            "command keyspace acl conf",
@@ -77,7 +80,7 @@ var mayImport = map[string]string{
 	"clients/uring":               "",
 
 	// The node and the program.
-	"server": `clients clients/accounts clients/argv clients/declare commit fromredis members members/alarm members/sentinel
+	"server": `shards shards/slot clients clients/accounts clients/argv clients/declare commit fromredis members members/alarm members/sentinel
 		replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/malloc internal/memory internal/pool`,
 
@@ -138,7 +141,7 @@ func TestImports(t *testing.T) {
 }
 
 // core is what must be a pure function of the log.
-var core = []string{"mvcc", "lease", "keyspace", "script", "command", "sm"}
+var core = []string{"mvcc", "lease", "keyspace", "script", "command", "sm", "shards/slot"}
 
 // impureImports are what the core may not even import.
 var impureImports = []string{"math/rand", "math/rand/v2", "crypto/rand", "net"}

@@ -1,0 +1,69 @@
+package clients
+
+import (
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// This file counts commands by hash slot, for CLUSTER SLOT-STATS.
+
+// slotOf returns the slot of a command's keys, or slot.None. The keys of EXEC are those that its transaction has watched and queued.
+func (s *Session) slotOf(e *entry, args [][]byte) (n int, err error) {
+	if e.name != "exec" || s.multi == nil {
+		return s.svc.slotWith(e, args, slot.None)
+	}
+	n = slot.None
+	for i := range s.watched {
+		of := slot.Of(s.watched[i].Key)
+		if n != slot.None && of != n {
+			return slot.None, command.ErrCrossSlot
+		}
+		n = of
+	}
+	for _, q := range s.multi.ops {
+		if n, err = s.svc.slotWith(q.entry, q.args, n); err != nil {
+			break
+		}
+	}
+	return n, err
+}
+
+// slotWith is command.Spec.Slot, which also looks at the command that AT runs.
+func (svc *Service) slotWith(e *entry, args [][]byte, with int) (int, error) {
+	if e.name == "at" {
+		if inner, _ := svc.lookup(svc.commandOf(args[2]), args[2:]); inner != nil {
+			e, args = inner.form(args[2:]), args[2:]
+		}
+	}
+	return e.Slot(args, with)
+}
+
+// countRequest counts a command that is about to run, or to be queued.
+func (s *Session) countRequest(stats *diagnostics.SlotStats, e *entry, args [][]byte) {
+	n, err := s.slotOf(e, args)
+	if err != nil {
+		stats.Cross.Add(1)
+	}
+	if n == slot.None {
+		return
+	}
+	var room [24]byte
+	size := len(resp.AppendHeader(room[:0], '*', len(args)))
+	for _, a := range args {
+		size += len(resp.AppendHeader(room[:0], '$', len(a))) + len(a) + len("\r\n")
+	}
+	stats.BySlot[n].BytesIn.Add(int64(size))
+}
+
+// countReply counts the time that a command took, and the bytes of its reply.
+func countReply(stats *diagnostics.SlotStats, spec *command.Spec, args [][]byte, nanos int64, size int) {
+	if len(args) == 0 { // the command was staged before counting began
+		return
+	}
+	if n, _ := spec.Slot(args, slot.None); n != slot.None {
+		stats.BySlot[n].Nanos.Add(nanos)
+		stats.BySlot[n].BytesOut.Add(int64(size))
+	}
+}

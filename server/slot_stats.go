@@ -1,0 +1,118 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// slotMetrics are the figures of CLUSTER SLOT-STATS, in the order of the reply. All but the first need cluster-slot-stats-enabled.
+var slotMetrics = [...]string{"key-count", "memory-bytes", "cpu-usec", "network-bytes-in", "network-bytes-out"}
+
+// slotQuery has the arguments of CLUSTER SLOT-STATS.
+type slotQuery struct {
+	first, last int
+	metric      int // by which slots are sorted
+	order       int // 1 is ascending, -1 descending, 0 by slot
+	limit       int
+}
+
+// slotsShown is the LIMIT of ORDERBY by default.
+const slotsShown = 16
+
+func (q *slotQuery) parse(args [][]byte, metrics []string) (fault resp.Value) {
+	if argv.Is(args[2], "ORDERBY") {
+		return q.parseOrder(args[3:], metrics)
+	}
+	if !argv.Is(args[2], "SLOTSRANGE") || len(args) != 5 {
+		return argv.WrongSubcommand("CLUSTER", args[1])
+	}
+	first, ok := argv.Uint(args[3])
+	last, ok2 := argv.Uint(args[4])
+	switch {
+	case !ok || !ok2 || max(first, last) >= slot.Count:
+		return resp.Error("ERR Invalid or out of range slot")
+	case first > last:
+		return resp.Error(fmt.Sprintf("ERR Start slot number %d is greater than end slot number %d", first, last))
+	}
+	*q = slotQuery{first: int(first), last: int(last), limit: slot.Count}
+	return resp.None
+}
+
+func (q *slotQuery) parseOrder(args [][]byte, metrics []string) (fault resp.Value) {
+	*q = slotQuery{last: slot.Count - 1, metric: slices.Index(metrics, strings.ToLower(string(args[0]))), order: -1, limit: slotsShown}
+	if q.metric < 0 {
+		return resp.Error("ERR Unrecognized sort metric for ORDERBY.")
+	}
+	for i, limits, orders := 1, 0, 0; i < len(args); i++ {
+		switch {
+		case argv.Is(args[i], "LIMIT") && i+1 < len(args):
+			i++
+			n, ok := argv.Uint(args[i])
+			if !ok || n < 1 || n > slot.Count {
+				return resp.Error("ERR Limit has to lie in between 1 and 16384 (maximum number of slots).")
+			}
+			q.limit, limits = int(n), limits+1
+		case argv.Is(args[i], "ASC"):
+			q.order, orders = 1, orders+1
+		case argv.Is(args[i], "DESC"):
+			orders++
+		default:
+			return argv.ErrSyntax
+		}
+		if limits > 1 || orders > 1 {
+			return resp.Error("ERR Multiple filters of the same type are disallowed.")
+		}
+	}
+	return resp.None
+}
+
+// clusterSlotStats runs CLUSTER SLOT-STATS. Keys are counted when a client asks, so that no write pays for it.
+func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Value {
+	stats, metrics := srv.stats.Slots.Load(), slotMetrics[:]
+	if stats == nil {
+		stats, metrics = new(diagnostics.SlotStats), metrics[:1]
+	}
+	var q slotQuery
+	if fault := q.parse(args, metrics); !fault.IsNone() {
+		return fault
+	}
+	return s.Later(func() resp.Value {
+		sizes, err := shards.Measure(srv.machine)
+		if err != nil {
+			return resp.Error(err.Error())
+		}
+		var rows []slotRow
+		for n := q.first; n <= q.last; n++ {
+			of := &stats.BySlot[n]
+			rows = append(rows, slotRow{n, [...]int64{sizes[n].Keys, sizes[n].Bytes, of.Nanos.Load() / 1000, of.BytesIn.Load(), of.BytesOut.Load()}})
+		}
+		return q.reply(rows, metrics)
+	})
+}
+
+type slotRow struct {
+	slot    int
+	figures [len(slotMetrics)]int64
+}
+
+func (q *slotQuery) reply(rows []slotRow, metrics []string) resp.Value {
+	slices.SortStableFunc(rows, func(a, b slotRow) int { return q.order * cmp.Compare(a.figures[q.metric], b.figures[q.metric]) })
+	var list []resp.Value
+	for _, row := range rows[:min(len(rows), q.limit)] {
+		var pairs []resp.Value
+		for i, name := range metrics {
+			pairs = append(pairs, resp.BulkString(name), resp.Int(row.figures[i]))
+		}
+		list = append(list, resp.Array(resp.Int(int64(row.slot)), resp.Map(pairs...)))
+	}
+	return resp.Array(list...)
+}

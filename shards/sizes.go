@@ -1,0 +1,48 @@
+// Package shards looks at the keys of a group by their hash slots.
+package shards
+
+import (
+	"errors"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/shards/slot"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+var errNoState = errors.New("LOADING Redoubt is loading a snapshot or shutting down")
+
+// Size is what a slot holds in all databases.
+type Size struct{ Keys, Bytes int64 }
+
+// Measure returns the size of each slot on this node. It looks at all keys, and locks the store for a few of them at a time. Strings that are
+// on disk only count with their length.
+func Measure(m *sm.Machine) ([]Size, error) {
+	sizes := make([]Size, slot.Count)
+	for w := (mvcc.Walk{}); !w.Done; {
+		err := read(m, func(s *keyspace.Space) {
+			s.Store.View().Step(&w, s.Databases, func([]byte) bool { return true }, func(it *mvcc.Item) bool {
+				size := &sizes[slot.Of(it.Key)]
+				size.Keys++
+				if size.Bytes += s.Store.KeyMemory(it.Ref); it.Cold {
+					size.Bytes += int64(it.Len)
+				}
+				return true
+			})
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return sizes, nil
+}
+
+// read calls f with the store's read lock held.
+func read(m *sm.Machine, f func(*keyspace.Space)) error {
+	defer m.RUnlock()
+	if !m.RLock() {
+		return errNoState
+	}
+	f(m.Space())
+	return nil
+}
