@@ -157,6 +157,7 @@ type execution struct {
 	queued []queued
 	guards []sm.Guard
 	ops    []sm.Op
+	costs  slotCosts
 	next   int // index in queued of the next command
 	growth int64
 	bytes  int    // memory of the queued commands
@@ -185,6 +186,10 @@ func (s *Session) goOn() resp.Value {
 			continue
 		}
 		start := s.svc.mono()
+		if !x.costs.admits(q.entry, start) {
+			x.ops[x.next].Raw = errSlots.Append([]byte{}, s.proto)
+			continue
+		}
 		v := s.guarded(q.entry, q.args)
 		if s.waiting {
 			s.late = newLate(q.entry, q.args, start)
@@ -192,6 +197,8 @@ func (s *Session) goOn() resp.Value {
 		}
 		s.svc.account(s, q.entry, q.args, s.svc.mono()-start, v.IsError())
 		x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
+		x.costs.bytes += len(x.ops[x.next].Raw)
+		x.costs.loop += s.svc.mono() - start
 	}
 	s.exec = nil
 	s.waiting = s.db != x.db && len(x.guards) > 0
@@ -213,6 +220,7 @@ func (s *Session) goOn() resp.Value {
 func (s *Session) slotDone(v resp.Value) {
 	x := s.exec
 	x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
+	x.costs.bytes += len(x.ops[x.next].Raw)
 	x.next++
 	s.goOn()
 }

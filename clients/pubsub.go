@@ -79,7 +79,7 @@ func (h *hub) audience(channel []byte, sharded bool) int64 {
 	}
 	n := h.counts[byChannel][string(channel)]
 	for pattern, sessions := range h.counts[byPattern] {
-		if glob.Match([]byte(pattern), channel) {
+		if glob.MatchBriefly([]byte(pattern), channel) {
 			n += sessions
 		}
 	}
@@ -141,7 +141,7 @@ func (h *hub) names(kind hearing, pattern []byte) []string {
 	defer h.mu.RUnlock()
 	var list []string
 	for name := range h.counts[kind] {
-		if glob.Match(pattern, []byte(name)) {
+		if glob.MatchBriefly(pattern, []byte(name)) {
 			list = append(list, name)
 		}
 	}
@@ -186,7 +186,7 @@ func (e *ears) remove(s *Session, kind hearing, name string) {
 func (e *ears) matching(channel []byte) []*group {
 	var found []*group
 	for pattern, g := range e.groups[byPattern] {
-		if glob.Match([]byte(pattern), channel) {
+		if glob.MatchBriefly([]byte(pattern), channel) {
 			found = append(found, g)
 		}
 	}

@@ -33,7 +33,16 @@ func MatchCounted(pattern, s []byte, count func(steps int)) bool {
 	return matches
 }
 
+// MatchBriefly is Match for callers that cannot refuse, such as the delivery of a message. It says no when it has taken far more steps than both
+// have bytes.
+func MatchBriefly(pattern, s []byte) bool {
+	return match(pattern, s, false, &tally{left: briefSteps + briefStepsOfByte*int64(len(pattern)+len(s))})
+}
+
 const (
+	briefSteps       = 1 << 20
+	briefStepsOfByte = 8
+
 	countEvery    = 1 << 16 // steps
 	skippedOfStep = 16      // bytes that the search for one byte passes in a step
 )
@@ -41,14 +50,17 @@ const (
 // tally gathers steps. A nil tally counts nothing.
 type tally struct {
 	steps int
-	count func(int)
+	count func(int) // if nil, the steps are taken from left
+	left  int64
 }
 
 func (t *tally) add(steps int) {
 	if t == nil {
 		return
 	}
-	if t.steps += steps; t.steps > countEvery {
+	if t.count == nil {
+		t.left -= int64(steps)
+	} else if t.steps += steps; t.steps > countEvery {
 		t.count(t.steps)
 		t.steps = 0
 	}
@@ -121,7 +133,7 @@ func match(pattern, s []byte, fold bool, t *tally) bool {
 				continue
 			}
 		}
-		if star < 0 {
+		if star < 0 || t != nil && t.left < 0 {
 			return false
 		}
 		mark++
