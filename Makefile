@@ -59,9 +59,9 @@ smoke:
 compat:
 	go run ./test/tcl -units "$(UNITS)" -server "$(SERVER)"
 
-# A node with a gigabyte gets commands and MULTI blocks with arguments at their extremes, ROUNDS of them at random.
+# A node with a gigabyte gets random requests with arguments at their extremes. DURATION=1h SEED=7 ARGS="-program /usr/bin/redoubt"
 extremes:
-	go test ./test/extremes -count=1 -timeout 2h -v -args -long -rounds $(ROUNDS)
+	go test ./test/extremes -count=1 -timeout 0 -v -args -long -duration $(DURATION) -seed $(SEED) $(ARGS)
 
 # Random commands here and on redis-server, with the same replies. ARGS="-seed 7 -families lists,sets"
 COMMANDS ?= 1000000

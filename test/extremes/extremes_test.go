@@ -3,23 +3,19 @@ package extremes
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 var (
-	rounds = flag.Int("rounds", 150, "random commands and MULTI blocks")
-	seed   = flag.Uint64("seed", 1, "of them")
-	long   = flag.Bool("long", false, "also what takes minutes on a busy machine")
-	server = flag.String("server", "", "command line of a server that is built already")
+	long    = flag.Bool("long", false, "also what takes minutes on a busy machine")
+	program = flag.String("program", "", "absolute path of the program to test; by default it is built")
 )
 
 const (
@@ -33,16 +29,24 @@ type node struct {
 	t *testing.T
 	s *process.Server
 	c *wire.Conn
+
+	line string // that started it
 }
 
 func start(t *testing.T) *node {
 	t.Setenv("GOMEMLIMIT", strconv.Itoa(memory))
-	s, err := process.Serve(*server, t.TempDir(), startIn, "--ballast-size", "0")
+	line, err := strings.ReplaceAll(process.Redoubt, "{redoubt}", *program), error(nil)
+	if *program == "" {
+		if line, err = process.Resolve("", t.TempDir()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := process.Serve(line, t.TempDir(), startIn, "--ballast-size", "0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.Kill)
-	n := &node{t: t, s: s}
+	n := &node{t: t, s: s, line: line}
 	n.dial()
 	t.Cleanup(func() { n.c.Close() })
 	return n
@@ -125,7 +129,7 @@ func (n *node) fill() {
 		for i := range at {
 			name := strconv.Itoa(from + i)
 			args["SADD"], args["RPUSH"] = append(args["SADD"], "m"+name), append(args["RPUSH"], name)
-			args["ZADD"], args["HSET"] = append(args["ZADD"], name, "m"+name), append(args["HSET"], "f"+name, name)
+			args["ZADD"], args["HSET"] = append(args["ZADD"], name, "m"+name), append(args["HSET"], "m"+name, name)
 		}
 		for name, list := range args {
 			n.do(append([]string{name}, list...))
@@ -147,6 +151,30 @@ func multi(n int, line func(i int) string) [][]string {
 		list = append(list, strings.Fields(line(i)))
 	}
 	return append(list, []string{"EXEC"})
+}
+
+// TestFarBit: a bitmap with one far bit takes little memory, also when it is read from disk.
+func TestFarBit(t *testing.T) {
+	n := start(t)
+	n.do([]string{"SETBIT", "b", "4294967295", "1"})
+	err := n.s.Stop(startIn)
+	if err == nil {
+		n.s, err = process.Start(n.line, n.s.Port, n.s.Dir, startIn, "--ballast-size", "0")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.s.Kill)
+	n.c.Close()
+	n.dial()
+	for _, c := range [][2]string{
+		{"GETBIT b 4294967295", "(integer) 1"}, {"GETRANGE b -1 -1", `x01`}, {"SETBIT b 7 1", "(integer) 0"}, {"BITCOUNT b", "(integer) 2"},
+		{"AT 1 GETBIT b 7", "(integer) 0"}, {"HISTORY b", "reply is larger"}, {"GETDEL b", "request-steps-max"},
+	} {
+		if got := n.do(strings.Fields(c[0])); !strings.Contains(got, c[1]) || n.peak() > memory/8 {
+			t.Errorf("%s = %s with %d MB, want %s", c[0], got, n.peak()>>20, c[1])
+		}
+	}
 }
 
 // TestLargeResults: commands and MULTI blocks whose result or reply is far larger than the request are answered or refused.
@@ -182,64 +210,5 @@ func TestLargeResults(t *testing.T) {
 		said := n.do(commands...)
 		n.lives(what)
 		t.Logf("%6s %4d MB  %.60s: %.100q", time.Since(begun).Round(time.Millisecond), n.peak()>>20, what, said)
-	}
-}
-
-// numbers are arguments: the largest and smallest possible ones, and some in between.
-var numbers = strings.Fields("0 -1 1 2 100 65536 1000000 2147483647 4294967295 4294967296 9223372036854775807 -9223372036854775808 1.7e308 -inf +inf")
-
-// word returns an argument for a word of a command's syntax.
-func word(r *rand.Rand, w string) string {
-	w = strings.Trim(w, "[]<>()|.")
-	switch {
-	case w == "":
-		return "x"
-	case strings.Contains(w, "key"), strings.Contains(w, "destination"), strings.Contains(w, "source"):
-		return strings.Fields("string bitmap set list zset hash geo new other")[r.IntN(9)]
-	case w == strings.ToUpper(w):
-		return strings.Split(w, "|")[0]
-	case r.IntN(4) == 0:
-		return "m" + strconv.Itoa(r.IntN(1000))
-	}
-	return numbers[r.IntN(len(numbers))]
-}
-
-// random returns a command that mostly follows its syntax, with extreme arguments.
-func random(r *rand.Rand, specs []command.Spec) []string {
-	s := &specs[r.IntN(len(specs))]
-	args := []string{s.Name}
-	if len(s.Sub) > 0 {
-		s = &s.Sub[r.IntN(len(s.Sub))]
-		args = append(args, s.Name)
-	}
-	for _, w := range strings.Fields(s.Syntax) {
-		if strings.HasPrefix(w, "[") && r.IntN(3) == 0 {
-			break
-		}
-		args = append(args, word(r, w))
-	}
-	return args
-}
-
-// TestExtremes: any command with extreme arguments, alone or in a MULTI block, is answered or refused.
-func TestExtremes(t *testing.T) {
-	var specs []command.Spec
-	for _, s := range command.Families() {
-		for _, s := range s {
-			if s.Flags&(command.Internal|command.Blocking) == 0 {
-				specs = append(specs, s)
-			}
-		}
-	}
-	n := start(t)
-	n.fill()
-	r := rand.New(rand.NewPCG(*seed, 0))
-	for i := range *rounds {
-		commands := [][]string{random(r, specs)}
-		if r.IntN(4) == 0 {
-			commands = append(append([][]string{{"MULTI"}}, commands...), random(r, specs), random(r, specs), []string{"EXEC"})
-		}
-		n.do(commands...)
-		n.lives(fmt.Sprintf("round %d of seed %d, %q,", i, *seed, commands))
 	}
 }

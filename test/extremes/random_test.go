@@ -1,0 +1,128 @@
+package extremes
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	seed     = flag.Uint64("seed", 1, "of the random requests")
+	first    = flag.Int("first", 0, "number of the first round")
+	rounds   = flag.Int("rounds", 20, "how many requests are sent")
+	duration = flag.Duration("duration", 0, "send requests for this long, in place of -rounds")
+	only     = flag.String("only", "", "send only requests whose description matches this regular expression")
+	findings = flag.Int("findings", 20, "stop after so many")
+)
+
+// roundsOfNode is how many rounds share a node. Then a new one begins with the first keys, since random commands delete and spoil them.
+const roundsOfNode = 20
+
+// request is what one round sends.
+type request struct {
+	what     string
+	commands [][]string
+	deaf     int // so many clients send the commands and read nothing; 0: one client, which reads
+}
+
+// TestExtremes: any request is answered or refused within two seconds of the node's processor time, and the node lives within its memory.
+func TestExtremes(t *testing.T) {
+	s := newSubject(t)
+	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)
+	sent, found := 0, 0
+	for round := *first; found < *findings && (sent < *rounds && *duration == 0 || time.Now().Before(end)); round++ {
+		q := randomRequest(rand.New(rand.NewPCG(*seed, uint64(round))), s.table)
+		if !wanted.MatchString(q.what) {
+			continue
+		}
+		if sent%roundsOfNode == 0 || s.spent() {
+			s.renew(round)
+		}
+		sent++
+		took, err := s.try(q)
+		if err != nil {
+			found++
+			t.Errorf("%s: %v\n(round %d; to repeat: -seed %d -first %d -rounds %d)", q.what, err, round, *seed, s.since, s.tried)
+			s.Kill()
+		} else if took > *within/2 {
+			t.Logf("round %d took %s: %s", round, took, q.what)
+		}
+	}
+	t.Logf("%d requests from %d commands, %d findings", sent, len(s.table), found)
+}
+
+func randomRequest(r *rand.Rand, table []syntax) request {
+	command := func() []string {
+		s := &table[r.IntN(len(table))]
+		for i := 0; i < 2 && keysOf[s.group] == "" && s.group != "generic"; i++ { // commands on keys come more often
+			s = &table[r.IntN(len(table))]
+		}
+		if r.IntN(25) == 0 {
+			return []string{oneOf(r, "eval", "eval", "eval_ro"), randomProgram(r), "0"}
+		}
+		return randomCommand(r, s)
+	}
+	args := command()
+	switch n := r.IntN(100); {
+	case n < 1:
+		args = []string{"client", "tracking", "on", "bcast"}
+		for i := range oneOf(r, 1000, 60_000) {
+			args = append(args, "prefix", fmt.Sprintf("p%07d", i))
+		}
+	case n < 2:
+		args = strings.Fields(oneOf(r, "get string", "mget string string string", "lrange widelist 0 -1", "getex string persist"))
+		deaf := oneOf(r, 50, 500)
+		return request{fmt.Sprint(deaf, " clients that read nothing: ", shown(args)), slices.Repeat([][]string{args}, 4), deaf}
+	case n < 10 && len(args) < 5000:
+		loop := append([]string{"eval", "while true do redis.pcall(unpack(ARGV)) end", "0"}, args...)
+		return request{what: "a script that repeats " + shown(args), commands: [][]string{loop}}
+	case n < 40 && !endsBlock(args[0]):
+		return transaction(r, args)
+	case n < 50:
+		if other := command(); !slices.ContainsFunc([]string{args[0], other[0]}, endsBlock) {
+			return transaction(r, args, other)
+		}
+	}
+	return request{what: shown(args), commands: [][]string{args}}
+}
+
+func endsBlock(name string) bool { return name == "exec" || name == "discard" || name == "reset" }
+
+// isChore reports whether a command asks for work on the whole store. Others are served meanwhile, so many in a block are like many requests.
+func isChore(args []string) bool {
+	return slices.ContainsFunc([]string{"save", "bgsave", "bgrewriteaof", "raft snapshot", "raft hash", "memory purge", "backup start"}, func(name string) bool {
+		return args[0] == name || len(args) > 1 && args[0]+" "+args[1] == name
+	})
+}
+
+// transaction repeats commands in a MULTI block.
+func transaction(r *rand.Rand, commands ...[]string) request {
+	n := max(1, min(oneOf(r, 2, 20_000, 20_000), requestBytes/size(slices.Concat(commands...))))
+	if slices.ContainsFunc(commands, isChore) {
+		n = min(n, 2)
+	}
+	what := fmt.Sprint("MULTI with ", n, " times")
+	for _, args := range commands {
+		what += " " + shown(args) + ";"
+	}
+	return request{what: what, commands: slices.Concat([][]string{{"multi"}}, slices.Repeat(commands, n), [][]string{{"exec"}})}
+}
+
+// shown returns a short form of a command.
+func shown(args []string) string {
+	if len(args) > 14 {
+		return fmt.Sprintf("%s (%d more) %s", shown(args[:8]), len(args)-12, shown(args[len(args)-4:]))
+	}
+	words := slices.Clone(args)
+	for i, w := range words {
+		if len(w) > 1000 || w == "" {
+			words[i] = fmt.Sprintf("%.8q(%d bytes)", w, len(w))
+		}
+	}
+	return strings.Join(words, " ")
+}
