@@ -5,7 +5,7 @@ import "testing"
 // TestSlowSessionCommandsInMulti: they are refused from some point on, while SELECT and the writes of the block still run.
 func TestSlowSessionCommandsInMulti(t *testing.T) {
 	n := startNode(t)
-	w := n.wire(t)
+	c, w := n.dial(t), n.wire(t)
 	block := [][]string{{"MULTI"}}
 	for range 1000 {
 		block = append(block, []string{"COMMAND", "DOCS"})
@@ -24,7 +24,6 @@ func TestSlowSessionCommandsInMulti(t *testing.T) {
 	if len(r.Elems[slotsFree-1].Elems) == 0 || r.Elems[999].Text != string(errSlots.Text()) {
 		t.Errorf("the replies are %.100s ... %.100s", r.Elems[slotsFree-1], r.Elems[999])
 	}
-	c := n.dial(t)
 	c.Want("SELECT 1", "OK")
 	c.Want("GET k", `"v"`)
 }

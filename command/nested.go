@@ -111,6 +111,7 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	}
 	view.Budget().BeginCall()
 	n.read.Reset(argv, view, p)
+	view.Arguments(len(argv))
 	v, err := spec.Read(&n.read)
 	if n.Tx != nil {
 		n.Tx.Took(view)
@@ -129,6 +130,7 @@ func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 		n.Tx.HoldMessage(argv[1], argv[2])
 	}
 	n.write.Reset(argv, n.Tx, p)
+	n.Tx.Arguments(len(argv))
 	v, err := spec.Write(&n.write)
 	n.work += n.Tx.Work() - before + n.Tx.Written(&mark, room)
 	if err != nil {

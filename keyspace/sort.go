@@ -213,7 +213,7 @@ func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
 // byPattern returns the string at the key that the pattern makes of an element, or the field of a hash if the pattern has "->". It returns nil
 // if there is none. "#" stands for the element itself.
 func (v *View) byPattern(pattern, item []byte) []byte {
-	v.work.more(stepsOfWalk + (len(pattern)+len(item))/bytesOfStep)
+	v.work.more(stepsOfWalk + (len(pattern)+len(item))/bytesCopiedOfStep)
 	if string(pattern) == "#" {
 		return item
 	}

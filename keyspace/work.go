@@ -94,3 +94,15 @@ func (tx *Tx) Numbers(texts ...[]byte) {
 		tx.work.more(stepsOfSort + digits*stepsOfDigit)
 	}
 }
+
+// A command that a script calls may look up each of its arguments. The cost of the call itself pays for the first few.
+const (
+	argumentsFree   = 8
+	stepsOfArgument = 60
+)
+
+// Arguments counts the n arguments of a command that a script calls.
+func (tx *Tx) Arguments(n int) { tx.work.more((n - argumentsFree) * stepsOfArgument) }
+
+// Arguments is Tx.Arguments.
+func (v *View) Arguments(n int) { v.work.more((n - argumentsFree) * stepsOfArgument) }
