@@ -42,7 +42,7 @@ func (l *loop) withhold(s *Session) bool {
 	if !under || l.hasSynced(sync) {
 		return false
 	}
-	l.held = append(l.held, withheld{s, sync, s.left + int64(len(s.out)), l.svc.mono()})
+	l.held = append(l.held, withheld{s, sync, s.left + int64(s.long.Len()+len(s.out)), l.svc.mono()})
 	return true
 }
 
@@ -109,7 +109,9 @@ func (s *Session) leave(end int64) {
 	if s.closed || n <= 0 {
 		return
 	}
-	if n >= len(s.out) {
+	long := min(n, s.long.Len())
+	s.sendLong(long)
+	if n -= long; n >= len(s.out) {
 		s.write()
 		return
 	}

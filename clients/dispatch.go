@@ -50,7 +50,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if e = e.form(args); e.quiets != nil {
 		e = svc.scriptForm(e, args)
 	}
-	if park := s.mustPark(e) || s.waitsForRoom(e, args); park {
+	if park := s.mustPark(e, args) || s.waitsForRoom(e, args); park {
 		s.parked = true
 		return false
 	}
@@ -83,7 +83,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 func isHTTP(name []byte) bool { return argv.Is(name, "POST") || argv.Is(name, "HOST:") }
 
 // mustPark reports whether the command has to wait for earlier replies, or for CLIENT UNPAUSE.
-func (s *Session) mustPark(e *entry) bool {
+func (s *Session) mustPark(e *entry, args [][]byte) bool {
 	if s.window.holds(s.pendingWrites+s.pendingReads, e.kind) {
 		return true
 	}
@@ -98,8 +98,8 @@ func (s *Session) mustPark(e *entry) bool {
 		return s.pendingReads > 0
 	case e.waits:
 		return s.pendingWrites+s.pendingReads > 0 // in a batch it could not wait
-	case e.Read != nil:
-		return s.pendingWrites+s.pendingReads > 0 && e.Flags&command.Long != 0 // a ReadIndex of its own would overtake
+	case e.Read != nil && !e.isLong(args): // a long one has a ReadIndex of its own, which would overtake
+		return s.pendingWrites > 0 && !e.mayRide()
 	}
 	return s.pendingWrites > 0 || s.pendingReads > 0
 }
@@ -121,7 +121,7 @@ func (s *Session) route(e *entry, args [][]byte) {
 	case e.Read != nil:
 		op := readOp{entry: e, args: args, db: s.db, proto: s.proto, quiet: s.quietly(e), cache: s.keeps()}
 		op.mute = s.owner() == any(&s.mutedMe)
-		if e.Flags&command.Long != 0 {
+		if e.isLong(args) {
 			s.readLong(op)
 			return
 		}

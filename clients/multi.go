@@ -206,7 +206,7 @@ func (s *Session) goOn() resp.Value {
 	s.loop.credit(s)
 	s.loop.stage.body = sm.AppendMulti(s.loop.stage.body, x.guards, x.ops)
 	op := s.loop.stageOp(sm.OpRequest, s.owner(), s.proto)
-	op.Slots = slots(x.ops)
+	op.Slots, op.Patient = slots(x.ops), true
 	s.keepsOp(op)
 	s.loop.stage.claim = s.svc.writer.Claim(s.loop.stage.claim, x.growth)
 	s.pendingWrites++

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -90,13 +91,14 @@ type streamConn struct {
 	path string // of a unix socket
 
 	mu     sync.Mutex
-	more   *sync.Cond // signalled when buf has bytes to send, and by Close
-	turn   *sync.Cond // signalled when awaitTurn may have to return
-	buf    []byte     // written, and not yet taken by pump
-	spare  []byte     // an empty buffer that replaces buf when pump takes it; only pump uses it
-	inHand int        // bytes that pump has taken from buf and not sent yet
-	halted bool       // the reader waits, so that the client has to wait too
-	broken bool       // a write has failed, so nothing more can be sent
+	more   *sync.Cond   // signalled when buf has bytes to send, and by Close
+	turn   *sync.Cond   // signalled when awaitTurn may have to return
+	buf    []byte       // written, and not yet taken by pump
+	rest   pieces.Queue // behind buf
+	spare  []byte       // an empty buffer that replaces buf when pump takes it; only pump uses it
+	inHand int          // bytes that pump has taken from buf and not sent yet
+	halted bool         // the reader waits, so that the client has to wait too
+	broken bool         // a write has failed, so nothing more can be sent
 	closed bool
 }
 
@@ -110,7 +112,9 @@ func newStreamConn(c net.Conn, kind transportKind, path string) *streamConn {
 // Write buffers all of b, and never fails. After a write error it drops the bytes; the goroutine that reads will find the connection broken.
 func (t *streamConn) Write(b []byte) (int, error) {
 	t.mu.Lock()
-	if !t.broken {
+	if t.rest.Len() > 0 {
+		t.rest.Write(b)
+	} else if !t.broken {
 		t.buf = append(t.buf, b...)
 	}
 	t.mu.Unlock()
@@ -118,13 +122,27 @@ func (t *streamConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// Give is Write without a copy.
+func (t *streamConn) Give(piece []byte) {
+	t.mu.Lock()
+	if !t.broken {
+		t.rest.Give(piece)
+	}
+	t.mu.Unlock()
+	t.more.Signal()
+}
+
 // pump sends the bytes that Write has buffered. It closes the connection after an error, or after Close when all bytes are sent.
 func (t *streamConn) pump() {
 	defer t.conn.Close()
 	for {
 		t.mu.Lock()
-		for len(t.buf) == 0 && !t.closed {
+		for len(t.buf)+t.rest.Len() == 0 && !t.closed {
 			t.more.Wait()
+		}
+		given := len(t.buf) == 0 && t.rest.Len() > 0
+		if given {
+			t.buf = t.rest.Take(t.rest.Len())
 		}
 		if len(t.buf) == 0 {
 			t.mu.Unlock()
@@ -136,7 +154,9 @@ func (t *streamConn) pump() {
 		if !t.send(out) {
 			return
 		}
-		t.spare = out[:0]
+		if t.spare = out[:0]; given { // it may be part of a far larger array
+			t.spare = nil
+		}
 	}
 }
 
@@ -147,7 +167,7 @@ func (t *streamConn) send(b []byte) bool {
 		b = b[n:]
 		t.mu.Lock()
 		if t.inHand = len(b); err != nil {
-			t.broken, t.buf, t.inHand = true, nil, 0
+			t.broken, t.buf, t.rest, t.inHand = true, nil, pieces.Queue{}, 0
 			t.turn.Signal()
 		}
 		t.mu.Unlock()
@@ -162,7 +182,7 @@ func (t *streamConn) send(b []byte) bool {
 func (t *streamConn) Buffered() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.buf) + t.inHand
+	return len(t.buf) + t.rest.Len() + t.inHand
 }
 
 // Halt stops the goroutine that reads the connection while on is true.

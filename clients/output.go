@@ -103,7 +103,7 @@ func (s *Session) weigh() {
 
 // checkOutput compares the replies that the client has not taken with client-output-buffer-limit and unsentMax.
 func (s *Session) checkOutput() {
-	s.unsent.buffered = s.conn.Buffered()
+	s.unsent.buffered = s.conn.Buffered() + s.long.Len()
 	n := int64(len(s.out) + len(s.subs.heard) + s.unsent.buffered)
 	s.info.output.Store(n)
 	if n == 0 {

@@ -15,25 +15,27 @@ import (
 // A read runs in one of three places. The first is the rule.
 //
 //   - On its loop, with the other reads of the turn: they share one ReadIndex and one hold of the store's lock. That is this file.
-//   - On the pool, if it needs the disk or walks over many keys: reads_pool.go. Both places call readOp.answer.
-//   - In apply, if writes of its session are pending, whose effect it must see: Session.stageRead.
+//   - On the pool, if it needs the disk, walks far or has a long reply: reads_pool.go. Both places call readOp.answer.
+//   - In apply, if writes of its session are pending, whose effect it must see: Session.stageRead. A long one goes on to the pool.
 
 // readOp is one read that waits for its view.
 type readOp struct {
-	s     *Session
-	entry *entry
-	args  [][]byte
-	db    uint32
-	proto resp.Protocol
-	mute  bool
-	quiet bool   // CLIENT NO-TOUCH: no use of what is read
-	cache *cache // remembers the keys; nil if the client does not keep the reply
-	past  bool   // AT: runs as of revision rev, and never on the loop
-	rev   uint64
-	late  sm.Place // of a read that its batch has put off, which does not run on the loop either; else zero
-	raw   []byte   // if ready: the reply
-	ready bool     // there is nothing to read: the reply only keeps its place between others
-	owned bool     // raw is a piece of a transaction's reply, and need not be copied
+	s       *Session
+	entry   *entry
+	args    [][]byte
+	db      uint32
+	proto   resp.Protocol
+	mute    bool
+	quiet   bool   // CLIENT NO-TOUCH: no use of what is read
+	cache   *cache // remembers the keys; nil if the client does not keep the reply
+	past    bool   // AT: runs as of revision rev, and never on the loop
+	rev     uint64
+	late    sm.Place           // of a read that its batch has put off, which does not run on the loop either; else zero
+	kept    *keyspace.KeptKeys // instead of late: the keys as they were at its place
+	counted bool               // it is in the statistics already, with its transaction
+	raw     []byte             // if ready: the reply
+	ready   bool               // there is nothing to read: the reply only keeps its place between others
+	owned   bool               // raw is a piece of a transaction's reply, and need not be copied
 	// then is called with the reply on the session's loop, and must copy the parts that it keeps. If it returns true, the client does not get the reply.
 	then func(resp.Value) (taken bool)
 	// run is called instead of a command's handler, with the store's read lock held.
@@ -279,7 +281,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 		op.s.noteDenials(&call.Caller)
 	}
 	end = svc.mono()
-	if view.Need() == 0 {
+	if view.Need() == 0 && !op.counted {
 		svc.account(op.s, op.entry, op.args, end-start, v.IsError())
 		svc.hub.tell(view.Misses())
 		if stats := svc.stats.Slots.Load(); stats != nil {

@@ -11,6 +11,18 @@ import (
 
 // This file runs the reads that would take too long on a loop: see reads.go. The methods of Session run on its loop, and those of Service on the pool.
 
+// argsQuickMax is how many arguments a read on a loop or in apply may have.
+const argsQuickMax = 4096
+
+// isLong reports whether a read goes straight to the pool.
+func (e *entry) isLong(args [][]byte) bool {
+	return e.Flags&command.Long != 0 || len(args) > argsQuickMax
+}
+
+// mayRide reports whether a read may run in apply, behind writes of its session. SCAN and SORT may turn out long, and apply could not
+// put them off, since they do not name their keys.
+func (e *entry) mayRide() bool { return e.name != "scan" && e.name != "sort" && e.name != "sort_ro" }
+
 // readLong runs a walk over many keys on the pool, after a ReadIndex of its own. The session waits for it.
 func (s *Session) readLong(op readOp) {
 	op.s, op.args = s, argv.Clone(op.args)
@@ -47,10 +59,13 @@ func (s *Session) readOffLoop() {
 }
 
 // readOffLoopDone takes the reply to op, the first of the reads that were put off. It replaces op by the next one, or returns false if none shall follow now.
-func (s *Session) readOffLoopDone(op *readOp, reply []byte) bool {
-	s.again[0] = readOp{} // a large reply does not stay for those behind it
-	s.again = s.again[1:]
-	s.readDone(op, resp.Raw(reply))
+func (s *Session) readOffLoopDone(op *readOp, reply [][]byte) bool {
+	s.nextAgain()
+	s.readDoneInPieces(op, reply)
+	for len(s.again) > 0 && s.again[0].ready && len(s.out) < turnBytes && !s.closed && !s.full() {
+		*op = s.nextAgain()
+		s.readDone(op, resp.Raw(op.raw))
+	}
 	if s.closed {
 		return false
 	}
@@ -66,27 +81,34 @@ func (s *Session) readOffLoopDone(op *readOp, reply []byte) bool {
 	return false
 }
 
-// answerSlowly returns the encoded reply to a read. It may read the disk.
-func (svc *Service) answerSlowly(op *readOp) []byte {
+func (s *Session) nextAgain() readOp {
+	op := s.again[0]
+	s.again[0] = readOp{} // a large reply does not stay for those behind it
+	s.again = s.again[1:]
+	return op
+}
+
+// answerSlowly returns the encoded reply to a read, in pieces. It may read the disk.
+func (svc *Service) answerSlowly(op *readOp) [][]byte {
 	if op.ready {
-		return op.raw
+		return [][]byte{op.raw}
 	}
 	reply := svc.readSlowly(op, op.s.protoOf(op))
-	if len(reply) > 0 && reply[0] == '-' && !op.mute {
-		svc.stats.ErrorReply(reply[1:])
+	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.mute {
+		svc.stats.ErrorReply(first[1:])
 	}
 	return reply
 }
 
-func (svc *Service) readSlowly(op *readOp, p resp.Protocol) []byte {
+func (svc *Service) readSlowly(op *readOp, p resp.Protocol) [][]byte {
 	var call command.ReadCall
-	if op.past || op.late != (sm.Place{}) {
+	if op.past || op.kept != nil || op.late != (sm.Place{}) {
 		return svc.readPast(op, &call, p)
 	}
 	for {
 		if !svc.machine.RLock() {
 			svc.machine.RUnlock()
-			return noState.Append(nil, p)
+			return noState.Pieces(p)
 		}
 		view := svc.machine.View(op.db, svc.clock.Estimate(), true)
 		view.Pauses = true
@@ -95,9 +117,9 @@ func (svc *Service) readSlowly(op *readOp, p resp.Protocol) []byte {
 		if op.s.stale && !svc.replica.Leader().Known { // nobody moves log time: what is due by this node's estimate is gone
 			need &^= keyspace.NeedTick
 		}
-		var reply []byte
+		var reply [][]byte
 		if need&keyspace.NeedTick == 0 {
-			view.Apart(func() { reply = v.Encode(p) })
+			view.Apart(func() { reply = v.Pieces(p) })
 		}
 		view.Release()
 		svc.machine.RUnlock()
@@ -106,33 +128,38 @@ func (svc *Service) readSlowly(op *readOp, p resp.Protocol) []byte {
 			return reply
 		}
 		if err := svc.writer.Tick(); err != nil {
-			return commit.NoQuorum.Append(nil, p)
+			return commit.NoQuorum.Pieces(p)
 		}
 	}
 }
 
 // readPast runs a read as of its revision, or its place in the log.
-func (svc *Service) readPast(op *readOp, call *command.ReadCall, p resp.Protocol) []byte {
+func (svc *Service) readPast(op *readOp, call *command.ReadCall, p resp.Protocol) [][]byte {
 	open := svc.machine.RLock()
 	defer svc.machine.RUnlock()
 	if !open {
-		return noState.Append(nil, p)
+		return noState.Pieces(p)
 	}
 	var view keyspace.View
 	var err error
-	if op.past {
+	switch {
+	case op.kept != nil:
+		if view, open = svc.machine.Space().Resume(op.kept); !open {
+			return noState.Pieces(p)
+		}
+	case op.past:
 		view, err = svc.machine.At(op.db, op.rev)
 		view.CountFrom(svc.clock.Estimate())
 		view.Pauses = true
-	} else {
+	default:
 		view, err = svc.machine.Behind(op.db, op.late) // without pauses, in which compaction might pass it
 	}
 	if err != nil {
-		return command.ErrorReply(err).Append(nil, p)
+		return command.ErrorReply(err).Pieces(p)
 	}
 	v, _ := op.answer(svc, call, &view, svc.mono())
-	var reply []byte
-	view.Apart(func() { reply = v.Encode(p) })
+	var reply [][]byte
+	view.Apart(func() { reply = v.Pieces(p) })
 	view.Release()
 	return reply
 }

@@ -85,6 +85,9 @@ func (l *loop) deliver(d *delivery) {
 }
 
 func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
+	if s.closed || !d.err.IsNone() || mute && !op.Late {
+		op.DropKept()
+	}
 	if op.Late && d.err.IsNone() {
 		s.putOff(op, mute)
 		return
@@ -146,8 +149,12 @@ func (s *Session) putOff(op *sm.LocalOp, mute bool) {
 	if s.closed {
 		return
 	}
-	late := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, quiet: op.Discreet, late: op.Place}
-	s.answerAgain(detach(&late))
+	s.answerAgain(s.lateRead(op, mute))
+}
+
+func (s *Session) lateRead(op *sm.LocalOp, mute bool) readOp {
+	late := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, quiet: op.Discreet, late: op.Place, kept: op.Kept}
+	return detach(&late)
 }
 
 // beginMultiReply returns the beginning of a transaction's reply. The pieces of a long reply are sent like reads that were put off, each when the client has
@@ -156,11 +163,16 @@ func (s *Session) beginMultiReply(op *sm.LocalOp, reply []byte, mute bool) []byt
 	if op.Long == nil {
 		return reply
 	}
-	for _, piece := range op.Long.Pieces {
+	for i, piece := range op.Long.Pieces {
 		if !mute && !s.closed {
 			s.subs.behind = true
 			s.unsent.pieces += len(piece)
 			s.answerAgain(readOp{s: s, ready: true, owned: true, raw: piece})
+			if read := op.Long.Reads[i]; read != nil {
+				late := s.lateRead(read, false)
+				late.counted = true
+				s.answerAgain(late)
+			}
 		}
 	}
 	return op.Long.Pieces[0]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -45,10 +46,11 @@ type Session struct {
 	in     []byte // received; from head on not yet parsed
 	head   int
 	reader resp.Reader
-	out    []byte // replies to be written when the event ends
-	left   int64  // bytes of replies written so far
-	dirty  bool   // is in loop.dirty
-	halted bool   // the client waits to send more
+	out    []byte       // replies to be written when the event ends
+	long   pieces.Queue // replies in front of out, which is not empty then
+	left   int64        // bytes of replies written so far
+	dirty  bool         // is in loop.dirty
+	halted bool         // the client waits to send more
 	window window
 	idle   idleHope
 	unsent unsent
@@ -321,6 +323,7 @@ func (s *Session) flush() {
 // write is the part of flush behind withhold: the replies may leave.
 func (s *Session) write() {
 	if len(s.out) > 0 {
+		s.sendLong(s.long.Len())
 		s.send(s.out)
 		if s.out = s.out[:0]; cap(s.out) > bufferKeepMax {
 			s.loop.spares.put(s.out)
@@ -366,6 +369,10 @@ func (s *Session) gone() {
 	}
 	s.closed, s.waiting = true, false
 	s.in, s.head, s.multi, s.watched = nil, 0, nil, nil
+	s.long = pieces.Queue{}
+	for i := range s.again {
+		s.again[i].kept.Drop()
+	}
 	delete(s.loop.sessions, s.info.id)
 	s.svc.clients.remove(s)
 	s.svc.clientMemory.remove(s)

@@ -5,6 +5,7 @@ import "net"
 // transport is where a session's replies go. Its methods are called on the session's loop.
 type transport interface {
 	Write(b []byte) (int, error) // takes all of b, buffering what the socket does not; does not keep b
+	Give(piece []byte)           // is Write without a copy: the piece belongs to the transport
 	Buffered() int               // bytes written and not yet taken by the socket
 	Halt(on bool)                // while it is on, nothing more is read of what the client sends
 	Close()                      // what was written before is still sent, if the socket takes it at once

@@ -66,6 +66,7 @@ func (s *Session) stageRead(e *entry, args [][]byte) {
 	l := s.loop
 	op := l.stageOp(sm.OpRead, s.owner(), s.proto)
 	op.Spec, op.Args, op.DB, op.Seed, op.Discreet = e.Spec, l.stage.local.CopyArgs(args), s.db, rand.Uint64(), s.quietly(e)
+	op.Patient = true
 	s.keepsOp(op)
 	s.pendingWrites++
 }

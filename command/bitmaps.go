@@ -106,13 +106,13 @@ func getBit(c *ReadCall) (resp.Value, error) {
 
 // bitCount looks the key up first, as Redis does: the reply for an absent key is 0, whatever the range.
 func bitCount(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.View.Bits(c.At(1))
+	s, ok, err := c.View.Text(c.At(1))
 	if err != nil || !ok {
 		return resp.Int(0), err
 	}
 	if c.Len() == 2 {
-		c.View.Read(len(s))
-		return resp.Int(keyspace.CountBits(s, 0, int64(len(s))*8-1)), nil
+		c.View.Read(s.Len())
+		return resp.Int(s.CountBits(0, int64(s.Len())*8-1)), nil
 	}
 	if c.Len() != 4 && c.Len() != 5 {
 		return resp.None, errSyntax
@@ -132,9 +132,9 @@ func bitCount(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	from, to := bitRange(start, end, len(s), unit)
+	from, to := bitRange(start, end, s.Len(), unit)
 	c.View.Read(int(max(to-from, 0) / 8))
-	return resp.Int(keyspace.CountBits(s, from, to)), nil
+	return resp.Int(s.CountBits(from, to)), nil
 }
 
 // bitUnit returns the unit of a range, in bits: 1 if argument i is BIT, and 8 for BYTE or without the argument.
@@ -171,7 +171,7 @@ func bitPos(c *ReadCall) (resp.Value, error) {
 	if bit != 0 && bit != 1 {
 		return resp.None, errBitArg
 	}
-	s, ok, err := c.View.Bits(c.At(1))
+	s, ok, err := c.View.Text(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}
@@ -185,15 +185,15 @@ func bitPos(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	from, to := bitRange(start, end, len(s), unit)
-	pos := keyspace.FirstBit(s, byte(bit), from, to)
+	from, to := bitRange(start, end, s.Len(), unit)
+	pos := s.FirstBit(byte(bit), from, to)
 	if pos < 0 {
 		c.View.Read(int(max(to-from, 0) / 8))
 	} else {
 		c.View.Read(int((pos - from) / 8))
 	}
 	if pos < 0 && bit == 0 && c.Len() < 5 && from <= to {
-		pos = int64(len(s)) * 8 // zeros follow the string, unless the range has an end
+		pos = int64(s.Len()) * 8 // zeros follow the string, unless the range has an end
 	}
 	return resp.Int(pos), nil
 }

@@ -145,17 +145,14 @@ func eachPlace(c *ReadCall, absent resp.Value, show func(geo.Point) resp.Value) 
 	if err != nil {
 		return resp.None, err
 	}
-	list := make([]resp.Value, 0, c.Len()-2)
-	for _, name := range c.From(2) {
-		value := absent
+	return c.arrayOf(c.Len()-2, func(i int) resp.Value {
 		if ok {
-			if p, there := place(z, name); there {
-				value = show(p)
+			if p, there := place(z, c.At(2+i)); there {
+				return show(p)
 			}
 		}
-		list = append(list, value)
-	}
-	return resp.Array(list...), nil
+		return absent
+	}), nil
 }
 
 func coordinates(p geo.Point, proto resp.Protocol) resp.Value {

@@ -90,7 +90,9 @@ func (q *geoQuery) places() []keyspace.Location {
 	q.view.Computes(3 * len(list)) // each is measured, sorted and shown
 	if q.sort != 0 {
 		q.view.Apart(func() {
-			slices.SortStableFunc(list, func(a, b keyspace.Location) int { return q.sort * cmp.Compare(a.Distance, b.Distance) })
+			slices.SortFunc(list, func(a, b keyspace.Location) int {
+				return cmp.Or(q.sort*cmp.Compare(a.Distance, b.Distance), a.Found-b.Found)
+			})
 		})
 	}
 	if q.count > 0 && q.count < int64(len(list)) {
@@ -100,15 +102,13 @@ func (q *geoQuery) places() []keyspace.Location {
 }
 
 // show returns the reply of a search. If owned is true, the reply has copies of the names.
-func (q *geoQuery) show(p resp.Protocol, owned bool) resp.Value {
-	places := q.places()
-	list := make([]resp.Value, 0, len(places))
-	for _, at := range places {
+func (q *geoQuery) show(list items, p resp.Protocol, owned bool) resp.Value {
+	for _, at := range q.places() {
 		name := at.Name
 		if owned {
 			name = append([]byte{}, name...)
 		}
-		one := []resp.Value{resp.Bulk(name)}
+		one := append(make([]resp.Value, 0, 4), resp.Bulk(name))
 		if q.withDistance {
 			one = append(one, distance(q.unit.Of(at.Distance)))
 		}
@@ -119,12 +119,12 @@ func (q *geoQuery) show(p resp.Protocol, owned bool) resp.Value {
 			one = append(one, coordinates(at.At, p))
 		}
 		if len(one) == 1 {
-			list = append(list, one[0])
+			list.add(one[0])
 		} else {
-			list = append(list, resp.Array(one...))
+			list.addArray(one...)
 		}
 	}
-	return resp.Array(list...)
+	return list.array()
 }
 
 // truncated converts f to an integer as C does on the machines that Redis runs on.
@@ -145,7 +145,9 @@ func geoRead(c *ReadCall, form geoForm) (resp.Value, error) {
 	if err != nil || q.exists && c.View.Long(keyspace.Nearby(q.z, q.area())) {
 		return resp.None, err
 	}
-	return q.show(c.Proto, false), nil
+	var reply resp.Value
+	c.View.Unlocked(func() { reply = q.show(c.items(0), c.Proto, false) })
+	return reply, nil
 }
 
 func geoRadius(c *WriteCall) (resp.Value, error) { return geoWrite(c, 1, byPoint, "georadiusstore") }
@@ -163,7 +165,7 @@ func geoWrite(c *WriteCall, key int, form geoForm, event string) (resp.Value, er
 		return resp.None, err
 	}
 	if q.store == nil {
-		return q.show(c.Proto, true), nil
+		return q.show(items{}, c.Proto, true), nil
 	}
 	if q.exists {
 		view.Walked(keyspace.Nearby(q.z, q.area()))

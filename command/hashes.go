@@ -133,15 +133,12 @@ func hMGet(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	list := c.list(c.Len() - 2)
-	for _, field := range c.From(2) {
-		value := resp.Null()
-		if ok {
-			value = valueOf(&h, field)
+	return c.arrayOf(c.Len()-2, func(i int) resp.Value {
+		if !ok {
+			return resp.Null()
 		}
-		list = append(list, value)
-	}
-	return resp.Array(list...), nil
+		return valueOf(&h, c.At(2+i))
+	}), nil
 }
 
 func hGetAll(c *ReadCall) (resp.Value, error) {

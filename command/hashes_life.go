@@ -199,11 +199,10 @@ func fieldLives(c *ReadCall, unit int64, tell func(h *keyspace.Fields, deadline 
 	if err != nil {
 		return resp.None, err
 	}
-	list := make([]resp.Value, len(fields))
-	for i, field := range fields {
+	return c.arrayOf(len(fields), func(i int) resp.Value {
 		answer := int64(keyspace.NoField)
 		if ok {
-			e, had := h.Lookup(field)
+			e, had := h.Lookup(fields[i])
 			switch {
 			case had && e.Deadline == 0:
 				answer = int64(keyspace.NoDeadline)
@@ -211,9 +210,8 @@ func fieldLives(c *ReadCall, unit int64, tell func(h *keyspace.Fields, deadline 
 				answer = (tell(&h, e.Deadline) + unit - 1) / unit
 			}
 		}
-		list[i] = resp.Int(answer)
-	}
-	return resp.Array(list...), nil
+		return resp.Int(answer)
+	}), nil
 }
 
 func hPersist(c *WriteCall) (resp.Value, error) {

@@ -67,12 +67,14 @@ func (c *ReadCall) chosen(count int64, n int) (numbers []int, ok bool, err error
 		if c.View.Long(k) {
 			return nil, false, nil
 		}
-		return c.View.Sample(n, k), true, nil
+		c.View.UnlockedFor(k, func() { numbers = c.View.Sample(n, k) })
+		return numbers, true, nil
 	}
 	if c.View.Long(int(-count)) {
 		return nil, false, nil
 	}
-	return c.View.Picks(n, int(-count)), true, nil
+	c.View.UnlockedFor(int(-count), func() { numbers = c.View.Picks(n, int(-count)) })
+	return numbers, true, nil
 }
 
 func randomFields(c *ReadCall) (resp.Value, error) {
@@ -92,25 +94,22 @@ func randomFields(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Array(), err
 	}
-	list := make([]resp.Value, 0, 2*len(numbers))
-	for n, i := range numbers {
-		c.View.Turn(n)
-		e := field(i)
-		switch {
-		case !values:
-			list = append(list, resp.Bulk(e.Name))
-		case c.Proto == resp.RESP3:
-			list = append(list, resp.Array(resp.Bulk(e.Name), resp.Bulk(h.Value(&e))))
-		default:
-			list = append(list, resp.Bulk(e.Name), resp.Bulk(h.Value(&e)))
+	list := c.items(2 * len(numbers))
+	c.View.Unlocked(func() {
+		for _, i := range numbers {
+			if e := field(i); values {
+				list.addPair(resp.Bulk(e.Name), resp.Bulk(h.Value(&e)), c.Proto)
+			} else {
+				list.add(resp.Bulk(e.Name))
+			}
 		}
-	}
-	return resp.Array(list...), nil
+	})
+	return list.array(), nil
 }
 
 // scanReply returns the reply of SCAN and its relatives.
-func scanReply(next uint64, list []resp.Value) resp.Value {
-	return resp.Array(resp.BulkString(strconv.FormatUint(next, 10)), resp.Array(list...))
+func scanReply(next uint64, list items) resp.Value {
+	return resp.Array(resp.BulkString(strconv.FormatUint(next, 10)), list.array())
 }
 
 // withoutWord removes an option without a value from a scan's arguments. The other options, from argument i on, have one value each.
@@ -134,7 +133,7 @@ func hScan(c *ReadCall) (resp.Value, error) {
 	}
 	h, ok, err := c.View.Hash(c.At(1))
 	if !ok {
-		return scanReply(0, nil), err
+		return scanReply(0, items{}), err
 	}
 	options, bare := c.withoutWord(3, "NOVALUES")
 	o, err := options.scanOptions(3, false)
@@ -148,18 +147,19 @@ func hScan(c *ReadCall) (resp.Value, error) {
 	if c.View.Long(min(o.count, h.Len())) {
 		return resp.Array(), nil
 	}
-	var list []resp.Value
+	list := c.items(0)
 	show := func(e *mvcc.Element) {
 		if o.pattern != nil && !c.View.Matches(o.pattern, e.Name) {
 			return
 		}
-		if list = append(list, resp.Bulk(e.Name)); !bare {
-			list = append(list, resp.Bulk(h.Value(e)))
+		if list.add(resp.Bulk(e.Name)); !bare {
+			list.add(resp.Bulk(h.Value(e)))
 		}
 	}
 	if compact {
 		h.All(show)
 		return scanReply(0, list), nil
 	}
-	return scanReply(h.Scan(cursor, o.count, show), list), nil
+	next := h.Scan(cursor, o.count, show)
+	return scanReply(next, list), nil
 }

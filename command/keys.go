@@ -76,13 +76,10 @@ func del(c *WriteCall) (resp.Value, error) {
 }
 
 func exists(c *ReadCall) (resp.Value, error) {
-	n := 0
-	for _, key := range c.From(1) {
-		if _, ok := c.View.Lookup(key); ok {
-			n++
-		}
-	}
-	return resp.Int(int64(n)), nil
+	return c.countKeys(func(key []byte) bool {
+		_, ok := c.View.Lookup(key)
+		return ok
+	})
 }
 
 func typeOf(c *ReadCall) (resp.Value, error) {
@@ -136,13 +133,7 @@ func move(c *WriteCall) (resp.Value, error) {
 }
 
 func touch(c *ReadCall) (resp.Value, error) {
-	n := 0
-	for _, key := range c.From(1) {
-		if c.View.Touch(key) {
-			n++
-		}
-	}
-	return resp.Int(int64(n)), nil
+	return c.countKeys(c.View.Touch)
 }
 
 func dbSize(c *ReadCall) (resp.Value, error) { return resp.Int(int64(c.View.Len())), nil }
@@ -209,4 +200,20 @@ func oneIf(done bool, err error) (resp.Value, error) {
 		return resp.Int(1), nil
 	}
 	return resp.Int(0), nil
+}
+
+// countKeys replies with the number of arguments for which is returns true.
+func (c *ReadCall) countKeys(is func(key []byte) bool) (resp.Value, error) {
+	n := int64(0)
+	c.View.InGroups(c.From(1), func(first bool, keys [][]byte) {
+		if first {
+			n = 0
+		}
+		for _, key := range keys {
+			if is(key) {
+				n++
+			}
+		}
+	})
+	return resp.Int(n), nil
 }

@@ -263,20 +263,23 @@ func lPos(c *ReadCall) (resp.Value, error) {
 	if err != nil || ok && c.View.TooLong(l.Len()) {
 		return resp.None, err
 	}
-	var found []resp.Value
+	var found items
+	if o.count >= 0 {
+		found = c.items(0)
+	}
 	if ok {
-		found = o.find(c.View, &l, c.At(2))
+		o.find(c.View, &l, c.At(2), &found)
 	}
 	switch {
 	case o.count >= 0:
-		return resp.Array(found...), nil
-	case len(found) == 0:
+		return found.array(), nil
+	case found.n == 0:
 		return resp.Null(), nil
 	}
-	return found[0], nil
+	return found.list[0], nil
 }
 
-func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte) (found []resp.Value) {
+func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte, found *items) {
 	limit := o.count
 	switch limit {
 	case -1:
@@ -295,14 +298,14 @@ func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte)
 	look := func(e *mvcc.Element) bool {
 		if view.ElementIs(l, e, item) {
 			if skip == 0 {
-				found = append(found, resp.Int(index))
+				found.add(resp.Int(index))
 			} else {
 				skip--
 			}
 		}
 		index += step
 		seen++
-		return int64(len(found)) < limit && (o.maxLen == 0 || seen < o.maxLen)
+		return int64(found.n) < limit && (o.maxLen == 0 || seen < o.maxLen)
 	}
 	if step > 0 {
 		l.Ascend(0, look)
@@ -310,5 +313,4 @@ func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte)
 		l.Descend(l.Len()-1, look)
 	}
 	view.Walked(int(seen))
-	return found
 }

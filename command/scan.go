@@ -31,11 +31,8 @@ func Scans() []Spec {
 }
 
 func keys(c *ReadCall) (resp.Value, error) {
-	var list []resp.Value
-	for _, key := range c.View.Keys(c.At(1)) {
-		list = append(list, resp.Bulk(key))
-	}
-	return resp.Array(list...), nil
+	names := c.View.Keys(c.At(1))
+	return c.arrayOf(len(names), func(i int) resp.Value { return resp.Bulk(names[i]) }), nil
 }
 
 func scan(c *ReadCall) (resp.Value, error) {
@@ -47,13 +44,13 @@ func scan(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	var list []resp.Value
+	list := c.items(0)
 	next := c.View.Scan(cursor, o.count, o.pattern, func(it mvcc.Item) {
 		if o.typeName == nil || strings.EqualFold(string(o.typeName), keyspace.TypeName(it.Type)) {
-			list = append(list, resp.Bulk(it.Key))
+			list.add(resp.Bulk(it.Key))
 		}
 	})
-	return resp.Array(resp.BulkString(strconv.FormatUint(next, 10)), resp.Array(list...)), nil
+	return scanReply(next, list), nil
 }
 
 type scanOptions struct {

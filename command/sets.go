@@ -172,12 +172,7 @@ func sMIsMember(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	list := make([]resp.Value, 0, c.Len()-2)
-	for _, name := range c.From(2) {
-		is, _ := oneIf(s.Has(name), nil)
-		list = append(list, is)
-	}
-	return resp.Array(list...), nil
+	return c.arrayOf(c.Len()-2, func(i int) resp.Value { return intOf(s.Has(c.At(2 + i))) }), nil
 }
 
 func sCard(c *ReadCall) (resp.Value, error) {
@@ -211,12 +206,7 @@ func sRandMember(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Array(), err
 	}
-	list := make([]resp.Value, len(numbers))
-	for i, n := range numbers {
-		c.View.Turn(i)
-		list[i] = resp.Bulk(s.At(n))
-	}
-	return resp.Array(list...), nil
+	return c.arrayOf(len(numbers), func(i int) resp.Value { return resp.Bulk(s.At(numbers[i])) }), nil
 }
 
 func sScan(c *ReadCall) (resp.Value, error) {
@@ -226,7 +216,7 @@ func sScan(c *ReadCall) (resp.Value, error) {
 	}
 	s, err := c.View.SetAt(c.At(1))
 	if err != nil || !s.Exists() {
-		return scanReply(0, nil), err
+		return scanReply(0, items{}), err
 	}
 	o, err := c.scanOptions(3, false)
 	if err != nil {
@@ -239,10 +229,10 @@ func sScan(c *ReadCall) (resp.Value, error) {
 	if c.View.Long(min(n, s.Len())) {
 		return resp.Array(), nil
 	}
-	var list []resp.Value
+	list := c.items(0)
 	next := s.Scan(cursor, o.count, func(name []byte) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
-			list = append(list, resp.Bulk(name))
+			list.add(resp.Bulk(name))
 		}
 	})
 	return scanReply(next, list), nil

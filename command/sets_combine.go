@@ -55,12 +55,14 @@ func showSets(c *ReadCall, how keyspace.Combine) (resp.Value, error) {
 	if !ok {
 		return resp.Set(), err
 	}
-	var list []resp.Value
-	how(sets, func(name []byte) bool {
-		list = append(list, resp.Bulk(name))
-		return true
+	list := c.items(0)
+	c.View.Unlocked(func() {
+		how(sets, func(name []byte) bool {
+			list.add(resp.Bulk(name))
+			return true
+		})
 	})
-	return resp.Set(list...), nil
+	return list.set(), nil
 }
 
 // readSets returns the sets at keys; absent ones are empty. ok is false after an error, and if another goroutine has to read them.
@@ -134,9 +136,11 @@ func countSets(c *ReadCall, how keyspace.Combine, approx bool) (resp.Value, erro
 		limit = math.MaxInt64
 	}
 	count := int64(0)
-	how(sets, func([]byte) bool {
-		count++
-		return count < limit
+	c.View.Unlocked(func() {
+		how(sets, func([]byte) bool {
+			count++
+			return count < limit
+		})
 	})
 	return resp.Int(count), nil
 }

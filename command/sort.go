@@ -107,8 +107,14 @@ func sortRead(c *ReadCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	s.Ordered = c.inScript
-	items, err := c.View.Sort(c.At(1), s)
-	return sortReply(items), err
+	sorted, err := c.View.Sort(c.At(1), s)
+	list := c.items(len(sorted))
+	c.View.Apart(func() {
+		for _, item := range sorted {
+			list.add(bulkOrNull(item, item != nil))
+		}
+	})
+	return list.array(), err
 }
 
 func sortInto(c *WriteCall) (resp.Value, error) {

@@ -72,7 +72,7 @@ func xPending(c *ReadCall) (resp.Value, error) {
 		consumer = c.At(at + 3)
 	}
 	now := c.View.Clock()
-	var list []resp.Value
+	list := c.items(0)
 	if count > 0 {
 		s.Pending(c.At(2), from, to, func(p *keyspace.StreamPending) bool {
 			passed := max(now-p.Delivered, 0)
@@ -81,12 +81,12 @@ func xPending(c *ReadCall) (resp.Value, error) {
 				passed = -1
 			}
 			if (consumer == nil || string(p.Consumer) == string(consumer)) && fits {
-				list = append(list, resp.Array(streamIDBulk(p.ID), resp.Bulk(p.Consumer), resp.Int(passed), resp.Int(int64(p.Deliveries))))
+				list.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), resp.Int(passed), resp.Int(int64(p.Deliveries)))
 			}
-			return int64(len(list)) < count
+			return int64(list.n) < count
 		})
 	}
-	return resp.Array(list...), nil
+	return list.array(), nil
 }
 
 // pendingSummary returns how many entries a group has not acknowledged, in total and for each consumer.

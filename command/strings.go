@@ -123,6 +123,9 @@ func setFor(c *WriteCall, e expiry) (resp.Value, error) {
 }
 
 func get(c *ReadCall) (resp.Value, error) {
+	if c.onPool() {
+		return c.longRange(0, -1, resp.Null())
+	}
 	value, ok, err := c.View.String(c.At(1))
 	return bulkOrNull(value, ok), err
 }
@@ -162,6 +165,9 @@ func getRange(c *ReadCall) (resp.Value, error) {
 	end, err := c.Int(3)
 	if err != nil {
 		return resp.None, err
+	}
+	if c.onPool() {
+		return c.longRange(start, end, resp.Bulk(nil))
 	}
 	value, _, err := c.View.String(c.At(1))
 	return resp.Bulk(keyspace.Range(value, start, end)), err
@@ -223,6 +229,9 @@ func incrByFloat(c *WriteCall) (resp.Value, error) {
 }
 
 func mGet(c *ReadCall) (resp.Value, error) {
+	if c.onPool() {
+		return c.longMGet(), nil
+	}
 	list := make([]resp.Value, c.Len()-1)
 	for i, key := range c.From(1) {
 		value, ok, _ := c.View.String(key) // a key of another type counts as absent

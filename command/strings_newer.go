@@ -100,12 +100,12 @@ func delIfEq(c *WriteCall) (resp.Value, error) {
 }
 
 func digest(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.View.Bits(c.At(1)) // the whole value is read, as for the bits
+	s, ok, err := c.View.Text(c.At(1))
 	if err != nil || !ok {
 		return resp.Null(), err
 	}
-	c.View.Read(len(s))
-	return resp.Bulk(keyspace.Digest(s)), nil
+	c.View.Read(s.Len())
+	return resp.Bulk(s.Digest()), nil
 }
 
 // pairsCounted returns the positions of MSETEX's keys.

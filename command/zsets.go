@@ -192,15 +192,12 @@ func zMScore(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	list := make([]resp.Value, 0, c.Len()-2)
-	for _, name := range c.From(2) {
-		score := resp.Null()
-		if ok {
-			score = scoreOf(z, name)
+	return c.arrayOf(c.Len()-2, func(i int) resp.Value {
+		if !ok {
+			return resp.Null()
 		}
-		list = append(list, score)
-	}
-	return resp.Array(list...), nil
+		return scoreOf(z, c.At(2+i))
+	}), nil
 }
 
 func zRank(c *ReadCall) (resp.Value, error)    { return rank(c, false) }

@@ -167,12 +167,14 @@ func showCombination(c *ReadCall, how combining) (resp.Value, error) {
 	if err != nil || c.View.TooLong(all.size()) {
 		return resp.None, err
 	}
-	list := all.members()
-	m := newMembers(len(list), all.scores, c.Proto)
-	for _, s := range list {
-		m.add(s.Name, s.Score)
-	}
-	return m.reply(), nil
+	members := all.members()
+	list := c.items(len(members))
+	c.View.Unlocked(func() {
+		for _, m := range members {
+			list.addMember(m, all.scores, c.Proto)
+		}
+	})
+	return list.array(), nil
 }
 
 func zInterCard(c *ReadCall) (resp.Value, error) {

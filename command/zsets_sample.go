@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -75,13 +76,14 @@ func randomMembers(c *ReadCall) (resp.Value, error) {
 	if count > 0 {
 		ranks = c.View.Sample
 	}
-	m := newMembers(n, scores, c.Proto)
-	for n, i := range ranks(z.Len(), n) {
-		c.View.Turn(n)
-		e, _ := z.At(i)
-		m.add(e.Name, mvcc.Score(e.Value))
-	}
-	return m.reply(), nil
+	list := c.items(n)
+	c.View.Unlocked(func() {
+		for _, i := range ranks(z.Len(), n) {
+			e, _ := z.At(i)
+			list.addMember(keyspace.Scored{Name: e.Name, Score: mvcc.Score(e.Value)}, scores, c.Proto)
+		}
+	})
+	return list.array(), nil
 }
 
 func zScan(c *ReadCall) (resp.Value, error) {
@@ -104,10 +106,11 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	if c.View.Long(min(o.count, z.Len())) {
 		return resp.Array(), nil
 	}
-	var list []resp.Value
+	list := c.items(0)
 	show := func(name []byte, score float64) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
-			list = append(list, resp.Bulk(name), resp.Bulk(scannedScore(score, compact)))
+			list.add(resp.Bulk(name))
+			list.add(resp.Bulk(scannedScore(score, compact)))
 		}
 	}
 	next := uint64(0)

@@ -12,19 +12,6 @@ import (
 // BitOffsetMax is the last bit that SETBIT and GETBIT may name.
 const BitOffsetMax = StringBytesMax*8 - 1
 
-// bitsQuickBytesMax is how long a string may be for an event loop to walk over it. That takes about a millisecond.
-const bitsQuickBytesMax = 4 << 20
-
-// Bits returns the string at key for CountBits or FirstBit. A long one is NeedLong, since they read all of it.
-func (v *View) Bits(key []byte) (s []byte, ok bool, err error) {
-	s, ok, err = v.String(key)
-	if len(s) > bitsQuickBytesMax && !v.mayLoad {
-		v.need |= NeedLong
-		return nil, ok, err
-	}
-	return s, ok, err
-}
-
 // Bit returns a bit of the string at key.
 func (v *View) Bit(key []byte, offset int64) (byte, error) {
 	s, _, err := v.String(key)

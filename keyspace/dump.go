@@ -53,9 +53,12 @@ func (v *View) Dump(key []byte) (payload []byte, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	v.Apart(func() { payload = rdb.AppendDump(nil, d) })
+	v.Unlocked(func() { payload = rdb.AppendDump(nil, d) })
 	return payload, true
 }
+
+// dumpedAsElement is how many bytes of a string take as long to compress as an element takes to dump.
+const dumpedAsElement = 32
 
 func (v *View) dumped(key []byte) (*rdb.Value, bool) {
 	it, ok := v.Lookup(key)
@@ -64,7 +67,11 @@ func (v *View) dumped(key []byte) (*rdb.Value, bool) {
 	}
 	if it.Type == mvcc.String {
 		v.work.more(it.Len / bytesCopiedOfStep)
-		return &rdb.Value{Type: rdb.String, String: v.Value(it)}, v.need&NeedDisk == 0
+		v.noteUse(it)
+		if v.TooLong(it.Len / dumpedAsElement) {
+			return nil, false
+		}
+		return &rdb.Value{Type: rdb.String, String: v.text(it).Bytes()}, v.need&NeedDisk == 0
 	}
 	v.noteUse(it)
 	c := v.open(it)
@@ -88,6 +95,18 @@ func (v *View) dumpedElements(it mvcc.Item, c mvcc.Collection) *rdb.Value {
 	if it.Type == mvcc.ZSet {
 		tree = c.Scores
 	}
+	v.UnlockedFor(c.Len(), func() {
+		switch it.Type {
+		case mvcc.List:
+			d.List = make([][]byte, 0, c.Len())
+		case mvcc.Set:
+			d.Set = make([][]byte, 0, c.Len())
+		case mvcc.Hash:
+			d.Hash = make([]rdb.Field, 0, c.Len())
+		case mvcc.ZSet:
+			d.ZSet = make([]rdb.Member, 0, c.Len())
+		}
+	})
 	tree.Ascend(0, func(e *mvcc.Element) bool {
 		switch it.Type {
 		case mvcc.List:

@@ -184,7 +184,7 @@ func (v *View) Long(n int) bool {
 
 // TooLong is Long for a walk that may end early. The caller tells Walked how far the walk went.
 func (v *View) TooLong(n int) bool {
-	if n < longMin || v.mayLoad {
+	if n < longMin || !v.Hurried() {
 		return false
 	}
 	v.need |= NeedLong

@@ -193,9 +193,13 @@ func (x *Export) readLarge(name []byte) (v *rdb.Value, deadline int64, err error
 		return nil, 0, nil
 	}
 	it.Key, deadline = name, x.view.Deadline(it)
+	if it.Type == mvcc.String && !it.Cold {
+		return &rdb.Value{Type: rdb.String, String: x.view.text(it).Bytes()}, deadline, nil
+	}
 	if it.Type == mvcc.String {
-		value, err := x.view.mv.Load(it)
-		return &rdb.Value{Type: rdb.String, String: bytes.Clone(value)}, deadline, err
+		v = &rdb.Value{Type: rdb.String}
+		x.view.Unlocked(func() { v.String, err = x.view.mv.Load(it) })
+		return v, deadline, err
 	}
 	c, err := x.view.hold(it)
 	if err != nil {

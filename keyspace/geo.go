@@ -10,6 +10,7 @@ type Location struct {
 	Scored
 	At       geo.Point
 	Distance float64 // from the centre of the search, in meters
+	Found    int     // how many were found before it
 }
 
 // Near returns the members of a sorted set in an area, in the order in which Redis finds them. It stops after limit members; 0 means no limit.
@@ -29,7 +30,7 @@ func Near(c mvcc.Collection, area *geo.Area, limit int64) (list []Location) {
 			score := mvcc.MajorScore(e.Major)
 			at := geo.At(score)
 			if distance, ok := area.Contains(at); ok {
-				list = append(list, Location{Scored{e.Name, score}, at, distance})
+				list = grown(list, Location{Scored{e.Name, score}, at, distance, len(list)})
 			}
 			left--
 			return left > 0 && !full()

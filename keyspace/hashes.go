@@ -219,7 +219,8 @@ func (f *Fields) Numbered() func(i int) mvcc.Element {
 	if f.v.Long(f.c.Len()) {
 		return func(int) mvcc.Element { return mvcc.Element{} }
 	}
-	list := make([]mvcc.Element, 0, f.Len())
+	var list []mvcc.Element
+	f.v.UnlockedFor(f.Len(), func() { list = make([]mvcc.Element, 0, f.Len()) })
 	f.All(func(e *mvcc.Element) { list = append(list, *e) })
 	return func(i int) mvcc.Element { return list[i] }
 }

@@ -179,7 +179,7 @@ func (v *View) hll(key []byte) (HLL, bool, error) {
 	if err != nil || !ok || s == nil && v.need&NeedDisk != 0 {
 		return nil, false, err
 	}
-	if len(s) > bitsQuickBytesMax && !v.mayLoad { // a corrupted value may have any length
+	if len(s) > textQuickMax && !v.mayLoad { // a corrupted value may have any length
 		v.need |= NeedLong
 		return nil, false, nil
 	}

@@ -36,7 +36,7 @@ func (v *View) LCS(a, b []byte) (text []byte, matches []Match, err error) {
 	}
 	v.Read(int(pairs) * lcsPairAs)
 	a, b = v.stay(a), v.stay(b)
-	v.pauseFor(func() { text, matches = longestCommon(a, b) })
+	v.Unlocked(func() { text, matches = longestCommon(a, b) })
 	return text, matches, nil
 }
 

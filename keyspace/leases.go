@@ -177,7 +177,7 @@ func (v *View) LeaseKeys(id uint64) []LeaseKey {
 	for i := range keys {
 		keys[i].Key, keys[i].DB = v.stay(keys[i].Key), numbers[keys[i].keyspace]
 	}
-	v.pauseFor(func() {
+	v.Unlocked(func() {
 		slices.SortFunc(keys, func(a, b LeaseKey) int {
 			return cmp.Or(cmp.Compare(a.DB, b.DB), bytes.Compare(a.Key, b.Key))
 		})

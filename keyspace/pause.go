@@ -1,16 +1,25 @@
 package keyspace
 
-import "github.com/redoubt-db/redoubt/mvcc"
+import (
+	"runtime"
 
-// A long read holds the store's read lock, and while the applier waits for the lock, other readers have to wait as well. So a long read works
-// in steps and releases the lock between them. Its data must not change meanwhile, so it is pinned to the newest published revision, which has
-// everything that was acknowledged. Deadlines are part of the versions. Keys that were attached to a shared lease count as existing.
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// While a reader holds the store's lock, the applier waits for it, and all other readers wait for the applier. So a long read takes one of two
+// ways:
+//
+//   - It holds the collections and strings of its keys, which takes a moment, and reads them without the lock.
+//   - If it passes many keys, it works in steps and releases the lock between them. Its data must not change meanwhile, so it is pinned to the
+//     newest published revision, which has everything that was acknowledged. Deadlines are part of the versions. Keys that were attached to a
+//     shared lease count as existing.
 
 // pauseEvery is how many keys a long read passes between pauses, which takes well under a millisecond.
 const pauseEvery = 1000
 
 // pin returns the view at a fixed revision. It returns false if compaction has passed that already.
 func (v *View) pin() (View, bool) {
+	v.holdings() // which both views share
 	p := *v
 	if !v.past && !v.pinned {
 		mv, err := v.space.Store.At(v.space.Store.Revision())
@@ -41,19 +50,58 @@ func (v *View) Rest() {
 // Passed reports whether compaction has passed a pinned view during a pause. Then later results of the view are wrong.
 func (v *View) Passed() bool { return v.mv.Err() != nil }
 
-// pause releases the lock for a moment. Nothing that was read from the store before is valid afterwards.
-func (v *View) pause() { v.pauseFor(nil) }
+// holdings are what a view that pauses has read, until Release.
+type holdings struct {
+	pause       mvcc.Pause
+	collections []mvcc.Collection
+	values      []*mvcc.HeldValue
+}
 
-// pauseFor is pause, and runs meanwhile without the lock.
-func (v *View) pauseFor(meanwhile func()) {
-	if v.Pauses {
-		v.space.Store.RUnlock()
-		defer v.space.Store.RLock()
+func (v *View) holdings() *holdings {
+	if v.held == nil {
+		v.held = &holdings{pause: v.space.Store.Pause()}
 	}
-	if meanwhile != nil {
-		meanwhile()
+	return v.held
+}
+
+func (h *holdings) release() {
+	for _, c := range h.collections {
+		c.Release()
+	}
+	for _, value := range h.values {
+		value.Release()
+	}
+	h.collections, h.values = nil, nil
+}
+
+// pause releases the lock for a moment. Nothing that was read from the store before is valid afterwards, unless it is held.
+func (v *View) pause() { v.Unlocked(func() {}) }
+
+// Unlocked runs fn without the lock if the view pauses. fn may use the view's collections and texts, but must not look keys up.
+func (v *View) Unlocked(fn func()) {
+	if v.Pauses {
+		defer v.holdings().pause()()
+	}
+	fn()
+}
+
+// UnlockedFor is Unlocked for work on n elements. It keeps the lock for a few, since to get it back may take longer than they do.
+func (v *View) UnlockedFor(n int, fn func()) {
+	if n < pauseEvery {
+		fn()
+	} else {
+		v.Unlocked(fn)
 	}
 }
+
+// Hurried reports whether the view leaves long reads to another goroutine.
+func (v *View) Hurried() bool { return !v.mayLoad || v.Quick }
+
+// PutOff notes NeedLong.
+func (v *View) PutOff() { v.need |= NeedLong }
+
+// TakeTime lets a Quick view that has noted NeedLong answer after all.
+func (v *View) TakeTime() { v.Quick, v.need, v.lookups = false, 0, Lookups{} }
 
 // open returns the collection of an item that the view found. If the view pauses, it holds the collection, so that walks over it can release
 // the lock. The collection is valid until Release.
@@ -67,10 +115,16 @@ func (v *View) open(it mvcc.Item) mvcc.Collection {
 
 // hold is open with an error: the collection is too large, or it was of the past and compaction passed the view while it was made.
 func (v *View) hold(it mvcc.Item) (c mvcc.Collection, err error) {
-	if !v.Pauses {
+	switch {
+	case v.kept != nil:
+		c = v.kept.keys[string(it.Key)].elements
+	case !v.Pauses:
 		c, err = v.mv.PastCollection(it)
-	} else if c, err = v.mv.Hold(it, v.pauseFor, v.held...); err == nil {
-		v.held = append(v.held, c)
+	default:
+		h := v.holdings()
+		if c, err = v.mv.Hold(it, h.pause, h.collections...); err == nil {
+			h.collections = append(h.collections, c)
+		}
 	}
 	if err == nil {
 		v.work.budget.use(&c)
@@ -78,31 +132,56 @@ func (v *View) hold(it mvcc.Item) (c mvcc.Collection, err error) {
 	return c, err
 }
 
-// Turn pauses every few elements. It is for callers that read single elements of an open collection.
-func (v *View) Turn(i int) {
-	if i%pauseEvery == pauseEvery-1 {
-		v.pause()
+// InGroups calls fn with the keys, a few at a time if they are many, and pauses in between. All calls see the same state. If compaction passes
+// that state, it begins again with the first group, and does not pause.
+func (v *View) InGroups(keys [][]byte, fn func(first bool, group [][]byte)) {
+	if v.TooLong(len(keys)) {
+		return
 	}
+	if len(keys) >= longMin && v.Pauses && v.pinnedGroups(keys, fn) {
+		return
+	}
+	fn(true, keys)
+}
+
+// publishLooks is how often a reader lets the applier run in order to end its batch.
+const publishLooks = 100_000
+
+func (v *View) pinnedGroups(keys [][]byte, fn func(first bool, group [][]byte)) (done bool) {
+	store, fixed, seen := v.space.Store, v.past || v.pinned, v.mv.Revision()
+	for i := 0; i < publishLooks && store.Revision() < seen; i++ { // other clients may have seen what is not published yet
+		v.Unlocked(runtime.Gosched)
+	}
+	if store.Revision() >= seen && v.Pin() {
+		for at := 0; !v.Passed(); v.pause() {
+			fn(at == 0, keys[at:min(at+pauseEvery, len(keys))])
+			if at += pauseEvery; at >= len(keys) {
+				return true
+			}
+		}
+	}
+	if fixed {
+		panic(&DiskError{mvcc.ErrCompacted})
+	}
+	v.mv, v.pinned, v.lookups = store.View(), false, Lookups{}
+	v.Select(v.db)
+	return false
 }
 
 // Apart runs fn without the lock if possible. fn may only use results of this view's reads. It runs without the lock if the view holds the
 // collections and copied everything else.
 func (v *View) Apart(fn func()) {
-	if len(v.held) == 0 {
-		fn()
-		return
+	if v.held != nil && len(v.held.collections) > 0 {
+		defer v.held.pause()()
 	}
-	v.space.Store.RUnlock()
-	defer v.space.Store.RLock()
 	fn()
 }
 
 // Release releases what a pausing view has read. The view must not be used afterwards.
 func (v *View) Release() {
-	for _, c := range v.held {
-		c.Release()
+	if v.held != nil {
+		v.held.release()
 	}
-	v.held = nil
 }
 
 // stay returns b, or a copy of it that is valid across pauses.

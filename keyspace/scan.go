@@ -16,7 +16,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 	prefix, exact := glob.LiteralPrefix(pattern)
 	if exact {
 		if it, ok := v.Find(prefix); ok {
-			return [][]byte{it.Key}
+			return [][]byte{v.stay(it.Key)}
 		}
 		return nil
 	}
@@ -39,7 +39,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 			return false
 		}
 		if v.Matches(pattern, it.Key) && v.live(&it) {
-			keys = append(keys, it.Key)
+			keys = grown(keys, v.stay(it.Key))
 		}
 		return true
 	})
@@ -49,13 +49,26 @@ func (v *View) Keys(pattern []byte) [][]byte {
 // keysInSteps is Keys on a pinned view, with pauses. It returns false if compaction passed the view meanwhile.
 func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 	var names arena
+	var full [][][]byte // so that no long list grows under the lock
 	v.eachWith(prefix, func(it *mvcc.Item) bool {
 		if v.Matches(pattern, it.Key) && v.live(it) {
-			keys = append(keys, names.copy(it.Key))
+			if keys = append(keys, names.copy(it.Key)); len(keys) == pauseEvery {
+				full, keys = append(full, keys), make([][]byte, 0, pauseEvery)
+			}
 		}
 		return true
 	})
-	return keys, v.mv.Err() == nil
+	ok = v.mv.Err() == nil
+	v.UnlockedFor(len(full)*pauseEvery, func() {
+		all := make([][]byte, 0, len(full)*pauseEvery+len(keys))
+		for _, some := range append(full, keys) {
+			for _, key := range some {
+				all = grown(all, key)
+			}
+		}
+		keys = all
+	})
+	return keys, ok
 }
 
 // eachWith calls fn with the keys that begin with a prefix, in order, until fn returns false. It pauses every few keys, and ends if compaction

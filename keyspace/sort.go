@@ -3,6 +3,7 @@ package keyspace
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"math"
 	"math/bits"
@@ -26,7 +27,7 @@ type Sorting struct {
 	Ordered    bool // a set that is not to be sorted is sorted as text: what is stored or given to scripts has an order
 }
 
-// Memory of a sortItem, and of a string of the result, on any machine.
+// What a sortItem and a string of the result count for, in bytes, on any machine.
 const (
 	sortItemBytes = 56
 	sliceBytes    = 24
@@ -35,8 +36,9 @@ const (
 // sortItem is an element with the value to sort it by.
 type sortItem struct {
 	item  []byte
-	by    []byte // with Alpha; nil if there is no such key
-	score float64
+	by    []byte  // with Alpha; nil if there is no such key
+	score float64 // with Alpha, the first bytes of by, which decide most comparisons without a look at it
+	rank  int     // before the sort; equal elements keep their order
 }
 
 // Sort returns the elements of the list, set or sorted set at key in order, or what Get makes of them, with nil for a missing key. The errors
@@ -48,7 +50,7 @@ func (v *View) Sort(key []byte, s Sorting) ([][]byte, error) {
 	// Other keys are read between pauses, so all reads must be of one revision.
 	if p, ok := v.pin(); ok {
 		list, err := p.sort(key, s)
-		if v.held, v.need, v.lookups = p.held, v.need|p.need, p.lookups; p.mv.Err() == nil {
+		if v.need, v.lookups = v.need|p.need, p.lookups; p.mv.Err() == nil {
 			return list, err
 		}
 		if v.past {
@@ -81,13 +83,19 @@ func (v *View) sort(key []byte, s Sorting) ([][]byte, error) {
 	if as && it.Type == mvcc.Set && s.Ordered {
 		as, s.Alpha, s.By = false, true, nil
 	}
-	list := v.sortItems(&c, it.Type, as && s.Descending)
+	var list []sortItem
+	v.UnlockedFor(c.Len(), func() { list = v.sortItems(&c, it.Type, as && s.Descending) })
 	if !as {
-		if err := v.weigh(list, &s); err != nil {
+		if s.By == nil {
+			v.UnlockedFor(len(list), func() { err = v.weigh(list, &s) })
+		} else {
+			err = v.weigh(list, &s)
+		}
+		if err != nil {
 			return nil, err
 		}
 		v.Walked(len(list) * bits.Len(uint(len(list)))) // comparisons
-		v.Apart(func() { slices.SortStableFunc(list, s.compare) })
+		v.Apart(func() { slices.SortFunc(list, s.compare) })
 	}
 	return v.sorted(s.window(list), s.Get), nil
 }
@@ -106,7 +114,7 @@ func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortI
 			item = v.ElementValue(c, e)
 		}
 		v.work.name(item)
-		list = append(list, sortItem{item: item})
+		list = append(list, sortItem{item: item, rank: len(list)})
 		return true
 	})
 	if backward && t != mvcc.Set {
@@ -119,17 +127,17 @@ func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortI
 func (v *View) weigh(list []sortItem, s *Sorting) error {
 	for i := range list {
 		by := list[i].item
-		if v.turn(i) != nil {
-			return nil
-		}
 		if s.By != nil {
+			if v.turn(i) != nil {
+				return nil
+			}
 			if by = v.byPattern(s.By, by); by == nil {
 				continue
 			}
 		}
 		v.work.more(stepsOfSort + (len(by)+len(list[i].item))/bytesOfStep)
 		if s.Alpha {
-			list[i].by = by
+			list[i].by, list[i].score = s.sortText(by)
 			continue
 		}
 		score, ok := sortScore(by)
@@ -151,33 +159,36 @@ func sortScore(b []byte) (float64, bool) {
 	return f, n == len(b) && !outside && !math.IsNaN(f)
 }
 
-func (s *Sorting) compare(a, b sortItem) (order int) {
-	switch {
-	case !s.Alpha:
-		if order = cmp.Compare(a.score, b.score); order == 0 {
-			order = bytes.Compare(a.item, b.item)
-		}
-	case a.by == nil || b.by == nil:
-		order = cmp.Compare(weight(a.by), weight(b.by))
-	case s.Stable:
-		order = bytes.Compare(a.by, b.by)
-	default: // like C's strcoll, which ends at a zero byte
-		x, _, _ := bytes.Cut(a.by, []byte{0})
-		y, _, _ := bytes.Cut(b.by, []byte{0})
-		order = bytes.Compare(x, y)
+// sortText returns the part of a text that is compared, and its first six bytes as a number. The number is 0 only for a missing key, which so
+// comes before all others.
+func (s *Sorting) sortText(by []byte) ([]byte, float64) {
+	if by == nil {
+		return nil, 0
 	}
-	if s.Descending {
+	if !s.Stable { // like C's strcoll, which ends at a zero byte
+		by, _, _ = bytes.Cut(by, []byte{0})
+	}
+	var first [8]byte
+	copy(first[2:], by)
+	return by, float64(binary.BigEndian.Uint64(first[:]) + 1)
+}
+
+func (s *Sorting) compare(a, b sortItem) int {
+	order := cmp.Compare(a.score, b.score)
+	switch {
+	case order != 0:
+	case s.Alpha:
+		order = bytes.Compare(a.by, b.by)
+	default:
+		order = bytes.Compare(a.item, b.item)
+	}
+	switch {
+	case order == 0:
+		return a.rank - b.rank
+	case s.Descending:
 		return -order
 	}
 	return order
-}
-
-// weight orders elements without a key to sort by before all others.
-func weight(by []byte) int {
-	if by == nil {
-		return 0
-	}
-	return 1
 }
 
 // window returns the elements that LIMIT selects.
@@ -195,16 +206,22 @@ func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
 	for range get { // one by one, since the product of both may overflow
 		v.allowance.Take(len(list) * sliceBytes)
 	}
-	out := make([][]byte, 0, len(list)*max(1, len(get)))
+	var out [][]byte
+	v.UnlockedFor(len(list), func() {
+		out = make([][]byte, 0, len(list)*max(1, len(get)))
+		for i := 0; i < len(list) && len(get) == 0; i++ {
+			out = append(out, list[i].item)
+		}
+	})
+	if len(get) == 0 {
+		return out
+	}
 	for i, it := range list {
 		if v.turn(i) != nil {
 			return nil
 		}
 		for _, pattern := range get {
 			out = append(out, v.byPattern(pattern, it.item))
-		}
-		if len(get) == 0 {
-			out = append(out, it.item)
 		}
 	}
 	return out
@@ -253,9 +270,8 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 
 // turn pauses every few elements. It returns an error if compaction passed the view meanwhile; then the caller begins again.
 func (v *View) turn(i int) error {
-	if i%pauseEvery != pauseEvery-1 {
-		return nil
+	if i%pauseEvery == pauseEvery-1 {
+		v.pause()
 	}
-	v.pause()
 	return v.mv.Err()
 }

@@ -59,6 +59,8 @@ type Space struct {
 
 	origins *origins.Log // of revisions
 
+	kept keptSet
+
 	ahead   mvcc.Prefetcher
 	scratch []byte        // buffer for building values before they are stored
 	pending PendingEditor // the editor of all requests: one is applied at a time

@@ -317,15 +317,21 @@ func grownAttr(it *mvcc.Item) mvcc.Attr {
 
 // Range returns the part of s from start to end, both included. Negative indexes count from the end.
 func Range(s []byte, start, end int64) []byte {
-	n := int64(len(s))
+	from, to := RangeOf(len(s), start, end)
+	return s[from:to]
+}
+
+// RangeOf returns the offsets at which Range begins and ends in a string of that length.
+func RangeOf(length int, start, end int64) (from, to int) {
+	n := int64(length)
 	if start < 0 && end < 0 && start > end {
-		return nil
+		return 0, 0
 	}
 	start, end = fromEnd(start, n), min(fromEnd(end, n), n-1)
 	if start > end {
-		return nil
+		return 0, 0
 	}
-	return s[start : end+1]
+	return int(start), int(end + 1)
 }
 
 // fromEnd turns an index that may count from the end of n into one from the start, which is at least 0.

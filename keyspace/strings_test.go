@@ -19,7 +19,7 @@ func TestLongStringsLeaveTheLoop(t *testing.T) {
 	space := Open(store)
 	b := store.Begin()
 	tx := space.Begin(b, 1, 1)
-	for key, size := range map[string]int{"quick": bitsQuickBytesMax, "long": bitsQuickBytesMax + 1, "side": 511, "more": 512} {
+	for key, size := range map[string]int{"quick": textQuickMax, "long": textQuickMax + 1, "side": 511, "more": 512} {
 		tx.Set([]byte(key), bytes.Repeat([]byte{1}, size))
 	}
 	tx.Commit()
@@ -33,9 +33,9 @@ func TestLongStringsLeaveTheLoop(t *testing.T) {
 		want    int
 		need    Need
 	}{
-		{"bits of a quick string", false, bitsLen("quick"), bitsQuickBytesMax, 0},
+		{"bits of a quick string", false, bitsLen("quick"), textQuickMax, 0},
 		{"bits of a long string", false, bitsLen("long"), 0, NeedLong},
-		{"bits of a long string, off the loop", true, bitsLen("long"), bitsQuickBytesMax + 1, 0},
+		{"bits of a long string, off the loop", true, bitsLen("long"), textQuickMax + 1, 0},
 		{"LCS of quick strings", false, lcsLen("side", "side"), 511, 0},
 		{"LCS of long strings", false, lcsLen("side", "more"), 0, NeedLong},
 		{"LCS of long strings, off the loop", true, lcsLen("side", "more"), 511, 0},
@@ -55,8 +55,11 @@ func TestLongStringsLeaveTheLoop(t *testing.T) {
 
 func bitsLen(key string) func(*View) int {
 	return func(v *View) int {
-		s, _, _ := v.Bits([]byte(key))
-		return len(s)
+		s, _, _ := v.Text([]byte(key))
+		if ones := s.CountBits(0, int64(s.Len())*8-1); v.Need() == 0 {
+			return int(ones)
+		}
+		return 0
 	}
 }
 

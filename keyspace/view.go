@@ -10,9 +10,12 @@ import (
 type View struct {
 	Seed uint64 // for random choices, such as RANDOMKEY; set by the creator of the View
 
-	// Pauses lets long reads release the store's read lock for moments, so that they do not block the applier. Only a caller that holds that
+	// Pauses lets long reads release the store's read lock, so that they do not block the applier. Only a caller that holds that
 	// lock as a reader, and keeps no byte strings of the store across calls, may set it. Release must follow.
 	Pauses bool
+
+	// Quick makes a view that may read the disk note NeedLong too, for long walks over collections and strings.
+	Quick bool
 
 	Discreet bool // reads do not count as uses of a key, except Touch
 
@@ -29,8 +32,9 @@ type View struct {
 	replicated bool  // the results may be stored: see Tx.ReplicatedView
 	misses     *news // collects events for absent keys; nil if there are no subscribers
 	lookups    Lookups
-	tally      *Lookups          // counts look-ups; nil means the field lookups
-	held       []mvcc.Collection // of a view that pauses: what it has read, until Release
+	tally      *Lookups  // counts look-ups; nil means the field lookups
+	held       *holdings // of a view that pauses; nil until it needs them
+	kept       *KeptKeys // if not nil, the view has only these keys
 	loaded     loaded
 	work       meter
 
@@ -103,6 +107,9 @@ func (v *View) Lookup(key []byte) (mvcc.Item, bool) { return v.lookup(v.ks, key)
 
 // Find is Lookup for questions about a key. If the key does not exist, no event is raised.
 func (v *View) Find(key []byte) (mvcc.Item, bool) {
+	if v.kept != nil {
+		return v.lookupKept(key)
+	}
 	it, ok := v.mv.Lookup(v.ks, key)
 	if !v.found(&it, ok) {
 		return mvcc.Item{}, false
@@ -112,6 +119,10 @@ func (v *View) Find(key []byte) (mvcc.Item, bool) {
 
 // Glance is Find for look-ups that Redis does not count.
 func (v *View) Glance(key []byte) (mvcc.Item, bool) {
+	if v.kept != nil {
+		k, ok := v.kept.keys[string(key)]
+		return k.item, ok
+	}
 	it, ok := v.mv.Lookup(v.ks, key)
 	if !ok || !v.live(&it) {
 		return mvcc.Item{}, false
@@ -131,6 +142,9 @@ func (v *View) found(it *mvcc.Item, ok bool) bool {
 }
 
 func (v *View) lookup(ks mvcc.Keyspace, key []byte) (mvcc.Item, bool) {
+	if v.kept != nil {
+		return v.lookupKept(key)
+	}
 	it, ok := v.mv.Lookup(ks, key)
 	if v.found(&it, ok) {
 		return it, true
@@ -183,6 +197,9 @@ func (v *View) Value(it mvcc.Item) []byte {
 func (v *View) Peek(it mvcc.Item) []byte {
 	if !it.Cold {
 		return it.Value
+	}
+	if v.kept != nil {
+		return v.text(it).Bytes()
 	}
 	if !v.mayLoad {
 		v.need |= NeedDisk

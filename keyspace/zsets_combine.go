@@ -108,36 +108,67 @@ func bySize(sources []ZSource) []ZSource {
 
 // ZUnion returns the members of any source, sorted by score. The names alias the sources.
 func ZUnion(sources []ZSource, a Aggregate) (list []Scored) {
-	var runs [][]weighed
-	for _, s := range bySize(sources) {
+	sources = bySize(sources)
+	total := 0
+	for _, s := range sources {
 		s.v.allowance.Take(s.Len() * weighedBytes)
 		s.v.work.more(s.Len() * (stepsOfSort + stepsOfWalk*bits.Len(uint(len(sources)))))
-		run := make([]weighed, 0, s.Len())
-		s.each(func(e *mvcc.Element) bool {
-			run = append(run, weighed{e.Major, Scored{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
-			return true
-		})
-		runs = append(runs, run)
+		total += s.Len()
 	}
+	largest := &sources[len(sources)-1]
+	step := max(unionStep, unionStep/64*len(sources))
 	apart(sources, func() {
-		list = summed(merged(runs), a)
+		list = make([]Scored, 0, min(total, 2*largest.Len()))
+		runs, ranks := make([][]weighed, len(sources)), make([]int, len(sources))
+		for at := 0; at < largest.Len(); at += step {
+			end := uint64(math.MaxUint64)
+			if e, more := largest.c.At(at + step); more {
+				end = e.Major
+			}
+			for i := range sources {
+				runs[i] = sources[i].appendRun(runs[i][:0], ranks[i], end)
+				ranks[i] += len(runs[i])
+			}
+			list = summed(list, merged(runs), a)
+		}
 		slices.SortFunc(list, compareScored)
 	})
 	return list
 }
 
-// apart runs fn, which must not walk over the sources, without the lock if possible: see View.Apart.
+// unionStep is how many members of the largest source ZUnion merges at once with the same stretch of the others. It takes more if the sources
+// are many, since each stretch costs a search in each of them.
+const unionStep = 1024
+
+// appendRun appends the members from a rank on whose places are in front of end.
+func (s *ZSource) appendRun(run []weighed, rank int, end uint64) []weighed {
+	if !s.live {
+		return run
+	}
+	run = slices.Grow(run, min(s.Len(), unionStep))
+	s.c.Ascend(rank, func(e *mvcc.Element) bool {
+		if e.Major >= end {
+			return false
+		}
+		s.v.Walked(1)
+		s.v.work.name(e.Name)
+		run = append(run, weighed{e.Major, Scored{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
+		return true
+	})
+	return run
+}
+
+// apart runs fn without the lock if possible: see View.Apart.
 func apart(sources []ZSource, fn func()) { sources[0].v.Apart(fn) }
 
-// summed combines members that occur more than once.
-func summed(all []weighed, a Aggregate) []Scored {
-	list := make([]Scored, 0, len(all))
+// summed appends members to list, and combines those that occur more than once.
+func summed(list []Scored, all []weighed, a Aggregate) []Scored {
 	for i, m := range all {
 		if i > 0 && all[i-1].compare(m) == 0 {
 			last := &list[len(list)-1]
 			last.Score = a.of(last.Score, m.Score)
 		} else {
-			list = append(list, m.Scored)
+			list = grown(list, m.Scored)
 		}
 	}
 	return list
@@ -197,7 +228,7 @@ func mergedPair(a, b []weighed) []weighed {
 func ZInter(sources []ZSource, a Aggregate) []Scored {
 	var list []Scored
 	zInter(sources, a, func(m Scored) bool {
-		list = append(list, m)
+		list = grown(list, m)
 		return true
 	})
 	sources[0].v.work.more(len(list) * stepsOfSort)
@@ -245,7 +276,7 @@ func ZDiff(sources []ZSource) (list []Scored) {
 				return true
 			}
 		}
-		list = append(list, Scored{e.Name, first.score(e)})
+		list = grown(list, Scored{e.Name, first.score(e)})
 		return true
 	})
 	sources[0].v.work.more(len(list) * stepsOfSort)

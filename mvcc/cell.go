@@ -65,6 +65,8 @@ type heap struct {
 	leaves   *slab.Arena
 	forest   *ranked.Forest // of the elements of collections
 
+	heldValues *heldValues
+
 	compacted uint64 // no view is below; raised before anything goes
 	near      uint32 // the cell that seek found last; 0 if none, or if it is gone
 }
@@ -79,6 +81,7 @@ func newHeap(onHeap bool) heap {
 		leaves:   slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 	}
 	h.forest = ranked.New(h.leaves, h.values)
+	h.heldValues = &heldValues{readers: map[slab.Ref][]*HeldValue{}}
 	return h
 }
 
@@ -230,7 +233,7 @@ func (h *heap) valueRow(c *cell) Revision {
 
 // freeValue frees the slot of the cell's value, if it has one.
 func (h *heap) freeValue(c *cell) {
-	if c.hasSlot() {
+	if c.hasSlot() && (!c.large() || !h.heldValues.keeps(slab.Ref(c.value))) {
 		h.values.Free(slab.Ref(c.value))
 	}
 	c.value, c.valueLen = 0, 0

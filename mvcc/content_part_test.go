@@ -59,10 +59,11 @@ func TestPartOfACompactedView(t *testing.T) {
 	if done, err := h.Step(1, alone); done || err != nil {
 		t.Fatalf("a step before: %t, %v", done, err)
 	}
-	compactOnce := func(func()) {
+	compactOnce := func() func() {
 		if s.compacted < main {
 			compact(t, s, s.current)
 		}
+		return alone()
 	}
 	for _, while := range []string{"the collection of the past is made", "nothing happens"} {
 		if done, err := h.Step(1000, compactOnce); done || !errors.Is(err, ErrCompacted) {
@@ -93,10 +94,9 @@ func TestPartsBesideApply(t *testing.T) {
 	for number := range uint64(4) {
 		h, err := s.PartHasher(main, Part{number, 2})
 		for done := false; !done && err == nil; meanwhile() {
-			if done, err = h.Step(7, func(load func()) {
-				if meanwhile(); load != nil {
-					load()
-				}
+			if done, err = h.Step(7, func() func() {
+				meanwhile()
+				return alone()
 			}); err == nil {
 				err = h.Load(math.MaxInt)
 			}

@@ -167,7 +167,7 @@ func (c *Collection) load(e *Element) (value []byte, err error) {
 	if c.hold == nil {
 		return c.s.loadElement(c.s.db, e)
 	}
-	c.hold.pause(func() { value, err = c.s.loadElement(c.hold.rows, e) })
+	c.hold.pause.during(func() { value, err = c.s.loadElement(c.hold.rows, e) })
 	return value, err
 }
 

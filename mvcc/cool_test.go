@@ -23,11 +23,7 @@ func coolAll(s *Store) (freed int64) {
 }
 
 // alone is a Pause for tests in which nobody waits for the lock.
-func alone(meanwhile func()) {
-	if meanwhile != nil {
-		meanwhile()
-	}
-}
+func alone() func() { return func() {} }
 
 // Values of elements go to disk and come back. Short values stay in memory, and so do those that are not on disk yet.
 func TestCoolElements(t *testing.T) {

@@ -29,10 +29,22 @@ func (t Tree) Rank(major uint64, name []byte) (int, bool) { return t.f.Rank(t.ro
 
 // Ascend calls fn with the elements from a rank on, until fn returns false. The element is the same object each time. fn must not change the
 // collection.
-func (t Tree) Ascend(rank int, fn func(*Element) bool) { t.f.Ascend(t.root, rank, t.paced(fn)) }
+func (t Tree) Ascend(rank int, fn func(*Element) bool) {
+	if t.hold == nil {
+		t.f.Ascend(t.root, rank, fn)
+	} else {
+		t.walkHeld(max(rank, 0), 1, fn)
+	}
+}
 
 // Descend is Ascend in the opposite direction.
-func (t Tree) Descend(rank int, fn func(*Element) bool) { t.f.Descend(t.root, rank, t.paced(fn)) }
+func (t Tree) Descend(rank int, fn func(*Element) bool) {
+	if t.hold == nil {
+		t.f.Descend(t.root, rank, fn)
+	} else {
+		t.walkHeld(min(rank, t.Len()-1), -1, fn)
+	}
+}
 
 // Collection has the elements of a key. Those of a List and a Stream are in the order of their places. Those of a Hash, Set and ZSet are in
 // the order of their names' hashes, which is also the order of SCAN, and the same on every replica and after a start.

@@ -14,15 +14,17 @@ import (
 )
 
 // A walk over a million elements takes longer than the applier may wait. So a reader with a long walk holds the collection: it gets a copy in
-// O(1), which shares all unchanged parts with the original, and it releases the lock every few hundred elements. The elements stay in place,
-// with or without the lock, until the reader releases the copy. That frees memory, which is a write, so the next transaction does it.
+// O(1), which shares all unchanged parts with the original. The copy never changes, so it is read without the lock. To release it frees
+// memory, which is a write, so the next transaction does that.
 //
-//	reader   Hold ── walk ─ pause ─ walk ─ pause ─ walk ── encode, without the lock ── Release
-//	applier        (waits)  RPUSH   (waits)  DEL   (waits) COMPACT-STEP ...                    next Tx frees
+//	reader   Hold ── walk and encode, without the lock ── Release
+//	applier        RPUSH   DEL   COMPACT-STEP ...                  next Tx frees
 
 const (
-	// holdStep is how many elements a walk passes between pauses, which takes well under a millisecond.
-	holdStep = 1000
+	// A walk releases the lock when it has passed holdStep elements or holdBytes. Shorter walks keep it, since to get it back may take longer
+	// than they do.
+	holdStep  = 1000
+	holdBytes = 64 << 10
 
 	// Beyond oneRebuild elements and changes, only one reader at a time gets collections of the past. Each takes as much memory as the live
 	// one, and a writer waits for all readers that are making one: 16 of them would delay it by about 16 slices of processor time.
@@ -42,9 +44,8 @@ type handedBack struct {
 	roots []ranked.Root
 }
 
-// Hold is Collection for long walks. The elements stay unchanged, and valid without any lock, until Release. The walks themselves need RLock,
-// which pause may release for a moment; in that moment it runs the function that it is given. pause must not keep the caller from making
-// progress.
+// Hold is Collection for long walks. The elements stay unchanged, and valid without any lock, until Release. A long walk goes on in a
+// pause, so the function that it calls must use nothing of the store but held collections.
 //
 // To make a collection of the past takes a walk as well. Hold returns ErrCompacted if compaction passed the view meanwhile, and
 // ErrPastTooLarge if the collection takes too much memory. held are the collections that the caller has not released yet. Only one reader at a
@@ -54,7 +55,7 @@ func (v View) Hold(it Item, pause Pause, held ...Collection) (c Collection, err 
 	h := &hold{pause: pause}
 	if v.rebuildsMuch(it) && !slices.ContainsFunc(held, func(c Collection) bool { return c.hold.alone }) {
 		it.Key = bytes.Clone(it.Key)
-		pause(s.rebuilding.Lock)
+		pause.during(s.rebuilding.Lock)
 		h.alone = true
 		defer func() {
 			if err != nil {
@@ -90,8 +91,31 @@ func (v View) rebuildsMuch(it Item) bool {
 	return k.flags&collCut != 0 || v.s.forest.Len(k.root)+int(k.changes-seq) >= oneRebuild
 }
 
-// Pause lets others have the lock for a moment, and runs meanwhile in it if that is not nil. meanwhile needs no lock.
-type Pause func(meanwhile func())
+// Pause releases the caller's read lock until resume is called. Pauses may nest, and then the inner ones do nothing.
+//
+// It does not take the work as a function, because the callback of every walk would then have to live on the heap.
+type Pause func() (resume func())
+
+func (p Pause) during(work func()) {
+	defer p()()
+	work()
+}
+
+// Pause returns a Pause for one reader that holds RLock.
+func (s *Store) Pause() Pause {
+	depth := 0
+	resume := func() {
+		if depth--; depth == 0 {
+			s.RLock()
+		}
+	}
+	return func() func() {
+		if depth++; depth == 1 {
+			s.RUnlock()
+		}
+		return resume
+	}
+}
 
 // hold is what the trees of a held collection share.
 type hold struct {
@@ -142,19 +166,30 @@ func (s *Store) sweep() {
 		s.handed.mu.Unlock()
 	}
 	s.forest.Sweep(sweepPerTx)
+	s.heldValues.sweep(s.values)
 }
 
-// paced returns fn with a pause every few elements.
-func (t Tree) paced(fn func(*Element) bool) func(*Element) bool {
-	if t.hold == nil {
-		return fn
-	}
-	n := 0
-	return func(e *Element) bool {
-		if n++; n%holdStep == 0 {
-			t.hold.pause(nil)
+// walkHeld is Ascend for a step of 1, and Descend for -1.
+func (t Tree) walkHeld(rank, step int, fn func(*Element) bool) {
+	n, size, long := 0, 0, false
+	t.walk(rank, step, func(e *Element) bool {
+		size += len(e.Name) + e.Len()
+		if long = n == holdStep || size > holdBytes; long {
+			return false
 		}
+		n++
 		return fn(e)
+	})
+	if long {
+		t.hold.pause.during(func() { t.walk(rank+n*step, step, fn) })
+	}
+}
+
+func (t Tree) walk(rank, step int, fn func(*Element) bool) {
+	if step > 0 {
+		t.f.Ascend(t.root, rank, fn)
+	} else {
+		t.f.Descend(t.root, rank, fn)
 	}
 }
 
@@ -249,7 +284,7 @@ func (r *rebuild) pasts(ref uint32) error {
 			}
 		}
 		if n++; n%holdStep == 0 && r.pause != nil {
-			r.pause(nil)
+			r.pause.during(func() {})
 			if r.main < s.compacted {
 				return ErrCompacted
 			}

@@ -64,13 +64,7 @@ func TestHoldBesideApply(t *testing.T) {
 			if want == "" {
 				want = text(view.Collection(it))
 			}
-			c, err := view.Hold(it, func(meanwhile func()) {
-				s.RUnlock()
-				defer s.RLock()
-				if meanwhile != nil {
-					meanwhile()
-				}
-			})
+			c, err := view.Hold(it, s.Pause())
 			if errors.Is(err, ErrCompacted) {
 				return
 			}
@@ -122,10 +116,11 @@ func TestHoldIsCompacted(t *testing.T) {
 	apply(t, s, fill("other", 1))
 	apply(t, s, edit("h", 1))
 	v := must2(s.At(1))
-	if _, err := v.Hold(must3(v.Lookup(1, []byte("h"))), func(func()) {
+	if _, err := v.Hold(must3(v.Lookup(1, []byte("h"))), func() func() {
 		if s.compacted == 0 {
 			compact(t, s, s.current)
 		}
+		return alone()
 	}); !errors.Is(err, ErrCompacted) {
 		t.Errorf("a hash of a revision that was compacted meanwhile: %v", err)
 	}
@@ -142,16 +137,20 @@ func TestOneRebuildAtATime(t *testing.T) {
 	hold := func(key string, reader int64) {
 		s.RLock()
 		defer s.RUnlock()
-		v := must2(s.At(2))
-		c, err := v.Hold(must3(v.Lookup(1, []byte(key))), func(meanwhile func()) {
+		v, begun := must2(s.At(2)), false
+		c, err := v.Hold(must3(v.Lookup(1, []byte(key))), func() func() {
 			s.RUnlock()
-			defer s.RLock()
-			if meanwhile != nil {
-				meanwhile()
-				turns.Add(1)
-				making.Store(reader)
-			} else if now := making.Load(); now != reader {
-				t.Errorf("reader %d makes a collection while %d does", reader, now)
+			return func() {
+				if s.rebuilding.TryLock() { // it needs no turn
+					s.rebuilding.Unlock()
+				} else if !begun { // it has waited for its turn
+					begun = true
+					turns.Add(1)
+					making.Store(reader)
+				} else if now := making.Load(); now != reader {
+					t.Errorf("reader %d makes a collection while %d does", reader, now)
+				}
+				s.RLock()
 			}
 		})
 		if err != nil {
@@ -182,16 +181,11 @@ func TestOneReaderOfLargePasts(t *testing.T) {
 	apply(t, s, edit("a", 1))
 	apply(t, s, edit("b", 1))
 	v := must2(s.At(2))
-	pause := func(meanwhile func()) {
-		if meanwhile != nil {
-			meanwhile()
-		}
-	}
-	a, err := v.Hold(must3(v.Lookup(1, []byte("a"))), pause)
+	a, err := v.Hold(must3(v.Lookup(1, []byte("a"))), alone)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := v.Hold(must3(v.Lookup(1, []byte("b"))), pause, a)
+	b, err := v.Hold(must3(v.Lookup(1, []byte("b"))), alone, a)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,11 +216,7 @@ func TestPastTooLarge(t *testing.T) {
 		if _, err := v.PastCollection(it); !errors.Is(err, c.want) {
 			t.Errorf("a collection of %d bytes, where %d are allowed: %v, want %v", size, c.most, err, c.want)
 		}
-		held, err := v.Hold(it, func(meanwhile func()) {
-			if meanwhile != nil {
-				meanwhile()
-			}
-		})
+		held, err := v.Hold(it, alone)
 		if !errors.Is(err, c.want) {
 			t.Errorf("Hold of %d bytes, where %d are allowed: %v, want %v", size, c.most, err, c.want)
 		}

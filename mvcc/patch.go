@@ -80,6 +80,7 @@ func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 			copySparse(slot, whole)
 		}
 	} else {
+		s.heldValues.save(slab.Ref(c.value), min(offset, len(whole)), offset+len(part))
 		tx.notePatch(ref, c, offset, min(len(part), max(0, len(whole)-offset)))
 	}
 	c.valueLen = uint32(length)
@@ -175,8 +176,10 @@ func (tx *Tx) takeBackPatch(u *undo) {
 	p := &tx.patched[u.element]
 	c := tx.s.cell(u.ref)
 	value := tx.s.value(c)
+	tx.s.heldValues.save(slab.Ref(c.value), p.at, p.at+len(p.old))
 	copy(value[p.at:], p.old)
 	if len(value) > p.length {
+		tx.s.heldValues.save(slab.Ref(c.value), p.length, len(value))
 		clear(value[max(p.at, p.length):]) // the room behind a value in its slot stays zero
 	}
 	tx.s.setPatches(c, p.patches)

@@ -23,8 +23,10 @@ type Reply struct {
 	// Most is the largest length of the reply in bytes; 0 means no limit. Bulk panics with ErrTooLong instead of exceeding it.
 	Most int64
 
-	buf []byte
-	p   Protocol
+	full []Value // pieces in front of buf: see pieces.go
+	size int64   // of these
+	buf  []byte
+	p    Protocol
 }
 
 // ErrTooLong: a reply would exceed Reply.Most.
@@ -32,13 +34,19 @@ var ErrTooLong = errors.New("resp: reply is too long")
 
 // Reset begins another reply. It uses the buffer again, so the Value of the last reply is no longer valid.
 func (r *Reply) Reset(p Protocol) {
+	r.full, r.size = nil, 0
 	if r.p, r.buf = p, r.buf[:0]; cap(r.buf) > replyKeepMax {
 		r.buf = nil
 	}
 }
 
 // Value is the reply, good until Reset.
-func (r *Reply) Value() Value { return Raw(r.buf) }
+func (r *Reply) Value() Value {
+	if r.full == nil {
+		return Raw(r.buf)
+	}
+	return Joined(append(slices.Clip(r.full), Raw(r.buf))...)
+}
 
 // Array begins an array of n values.
 func (r *Reply) Array(n int) { r.head('*', n) }
@@ -62,19 +70,26 @@ func (r *Reply) Map(n int) {
 }
 
 func (r *Reply) head(mark byte, n int) {
-	r.buf = AppendHeader(slices.Grow(r.buf, min(n*replyItem, replyKeepMax)), mark, n)
+	r.buf = AppendHeader(slices.Grow(r.buf, max(0, min(n*replyItem, pieceBytes-len(r.buf)))), mark, n)
 }
 
 // Bulk adds a bulk string, which it copies.
 func (r *Reply) Bulk(b []byte) {
-	if r.Most > 0 && int64(len(r.buf)+len(b)) > r.Most {
+	if r.Most > 0 && r.size+int64(len(r.buf)+len(b)) > r.Most {
 		panic(ErrTooLong)
+	}
+	if len(r.buf)+len(b) > pieceBytes {
+		r.longBulk(b)
+		return
 	}
 	r.buf = AppendBulk(r.buf, b)
 }
 
 // Put adds any value.
-func (r *Reply) Put(v Value) { r.buf = v.Append(r.buf, r.p) }
+func (r *Reply) Put(v Value) { r.put(v, false) }
+
+// Len returns how many bytes the reply has so far.
+func (r *Reply) Len() int64 { return r.size + int64(len(r.buf)) }
 
 // Double adds a double.
 func (r *Reply) Double(f float64) { r.buf = AppendDouble(r.buf, f, r.p) }

@@ -42,6 +42,7 @@ const (
 	kindBigNumber
 	kindVerbatim
 	kindRaw
+	kindJoined
 )
 
 // Value is one reply. It is made by the constructors below and written by Append; the zero Value
@@ -53,7 +54,7 @@ const (
 type Value struct {
 	kind kind
 	num  int64          // the value of Int, Bool (0 or 1) and Double (its bits); the length of data for all other kinds
-	data unsafe.Pointer // points to Values for Array, Set, Push and Map (key, value, key, value ...), otherwise to bytes
+	data unsafe.Pointer // points to Values for Array, Set, Push, Joined and Map (key, value, key, value ...), otherwise to bytes
 }
 
 func ofBytes(k kind, b []byte) Value {
@@ -135,6 +136,9 @@ func Verbatim(text string) Value { return ofText(kindVerbatim, text) }
 // Raw is bytes already encoded for the connection they go to.
 func Raw(encoded []byte) Value { return ofBytes(kindRaw, encoded) }
 
+// Joined is parts that are written one behind the other, with nothing around them. Together they must be one reply.
+func Joined(parts ...Value) Value { return ofList(kindJoined, parts) }
+
 // IsError reports whether v is an error reply.
 func (v Value) IsError() bool { return v.kind == kindError }
 
@@ -162,7 +166,7 @@ func (v Value) Longer(n int64) bool { return v.room(n) < 0 }
 // room returns about how many of n bytes are left after v was encoded, or a negative number if v takes more.
 func (v Value) room(n int64) int64 {
 	switch v.kind {
-	case kindArray, kindSet, kindPush, kindMap:
+	case kindArray, kindSet, kindPush, kindMap, kindJoined:
 		n -= headBytes
 		for _, item := range v.list() {
 			if n = item.room(n); n < 0 {
@@ -202,7 +206,7 @@ func (v Value) Append(dst []byte, p Protocol) []byte {
 		return redcon.AppendBulk(dst, v.bytes())
 	case kindRaw:
 		return append(dst, v.bytes()...)
-	case kindArray, kindSet, kindPush, kindMap:
+	case kindArray, kindSet, kindPush, kindMap, kindJoined:
 		return v.appendList(dst, p)
 	case kindDouble, kindDoubleText, kindBool, kindBigNumber, kindVerbatim:
 		return v.appendTyped(dst, p)
@@ -219,8 +223,19 @@ func (v Value) Encode(p Protocol) []byte {
 }
 
 func (v Value) appendList(dst []byte, p Protocol) []byte {
+	dst = v.appendListHead(dst, p)
 	list := v.list()
-	mark, n := byte('*'), len(list)
+	for i := range list {
+		dst = list[i].Append(dst, p)
+	}
+	return dst
+}
+
+func (v Value) appendListHead(dst []byte, p Protocol) []byte {
+	if v.kind == kindJoined {
+		return dst
+	}
+	mark, n := byte('*'), int(v.num)
 	if p == RESP3 {
 		switch v.kind {
 		case kindMap:
@@ -231,11 +246,7 @@ func (v Value) appendList(dst []byte, p Protocol) []byte {
 			mark = '>'
 		}
 	}
-	dst = AppendHeader(dst, mark, n)
-	for i := range list {
-		dst = list[i].Append(dst, p)
-	}
-	return dst
+	return AppendHeader(dst, mark, n)
 }
 
 func (v Value) appendTyped(dst []byte, p Protocol) []byte {

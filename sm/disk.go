@@ -274,7 +274,11 @@ func (m *Machine) use(h *home) {
 func (m *Machine) leave() *home {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.home.Swap(nil)
+	h := m.home.Swap(nil)
+	if h != nil {
+		h.space.DropKept()
+	}
+	return h
 }
 
 func (h *home) release() error {

@@ -52,6 +52,7 @@ type execution struct {
 	write command.WriteCall
 	view  keyspace.View
 	row   []byte
+	gap   *LocalOp // the last command of the MULTI block, if it is a read that was put off
 
 	client []byte // name of the client of the present request; nil if it is not known
 	node   string // name of the node that proposed the batch
@@ -159,7 +160,11 @@ func (x *execution) ride(op *LocalOp) resp.Value {
 	x.view.Seed, x.view.Discreet = op.Seed, op.Discreet
 	x.view.TellMisses(x.listening, true)
 	x.read.Reset(op.Args, &x.view, op.Proto)
-	return x.runReadFor(op, op.Spec)
+	v, kept := x.readOrKeep(op.Spec, op)
+	if kept != nil {
+		op.Late, op.Kept = true, kept
+	}
+	return v
 }
 
 func (x *execution) runRead(spec *command.Spec) resp.Value {
@@ -330,7 +335,7 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	x.view = tx.View()
 	x.view.TellMisses(x.listening, true)
 	x.read.Reset(x.args, &x.view, proto)
-	return x.runReadFor(op, spec), nil
+	return x.queuedRead(spec, op), nil
 }
 
 // lookup finds the declaration of a command. Servers propose only commands that they know, so an unknown one was proposed by a newer version. Many a

@@ -84,6 +84,10 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 	if m.copying.Load() && spec.Flags&command.Loading == 0 {
 		return copyingNow
 	}
+	hurried := c.View.Hurried() && (most == 0 || most > quickReplyMax)
+	if hurried {
+		most = quickReplyMax
+	}
 	c.Within(most)
 	c.View.SpendFrom(&c.Budget)
 	defer func() {
@@ -94,8 +98,10 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 				return
 			}
 			if reason == error(mvcc.ErrAllowance) || reason == error(resp.ErrTooLong) {
-				c.Budget.Wasted(most)
-				v = replyTooLong()
+				if !hurried {
+					c.Budget.Wasted(most)
+				}
+				v = tooLongFor(c.View, hurried)
 				return
 			}
 			if disk, ok := reason.(*keyspace.DiskError); ok {
@@ -109,13 +115,12 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 	c.Scripting = m.scripting
 	c.Budget.BeginCommand()
 	v, err := spec.Read(c)
-	m.looked(c.View)
 	if err != nil {
-		return command.ErrorReply(err)
+		v = command.ErrorReply(err)
+	} else if most > 0 && v.Longer(most) {
+		v = tooLongFor(c.View, hurried)
 	}
-	if most > 0 && v.Longer(most) {
-		return replyTooLong()
-	}
+	m.looked(c.View)
 	return v
 }
 

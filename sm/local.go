@@ -2,6 +2,7 @@ package sm
 
 import (
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -41,7 +42,8 @@ type LocalOp struct {
 	Cache any   // the cache in which the client keeps replies, or nil: see Options.Cached
 
 	Again   bool // OpRequest: a command that waits is tried again
-	Late    bool // set by the Machine: this OpRead was put off, since the replies of the batch are long; the server runs it at Place
+	Patient bool // OpRead, or OpRequest of a MULTI: the owner runs long reads itself, or calls DropKept
+	Late    bool // set by the Machine: this OpRead was put off, since it is long or the replies of the batch are
 	Blocked bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 
 	// OpRead runs Spec.Read on the state at its place, with the store's lock held, so it must be short. Args must be made by CopyArgs.
@@ -55,13 +57,17 @@ type LocalOp struct {
 	Slots [][]byte   // OpRequest of a MULTI: the encoded replies of its slots, in order
 	Long  *LongReply // set by the Machine: the beginning of a long reply to a MULTI; Out has its end. Nil: Out has all of it
 
-	End   int    // set by the Machine: where this op's reply ends in Out
-	Rev   uint64 // set by the Machine: the main revision the request took, 0 for none
-	Place Place  // set by the Machine if Late
+	End   int                // set by the Machine: where this op's reply ends in Out
+	Rev   uint64             // set by the Machine: the main revision the request took, 0 for none
+	Place Place              // set by the Machine if Late: where the server runs the read,
+	Kept  *keyspace.KeptKeys // or the keys on which it runs
 }
 
-// LongReply is the beginning of a reply, in order. The server may keep it.
-type LongReply struct{ Pieces [][]byte }
+// LongReply is the beginning of a reply, in order. The server may keep the pieces.
+type LongReply struct {
+	Pieces [][]byte
+	Reads  map[int]*LocalOp // that were put off, by the piece behind which their reply belongs
+}
 
 // Place is the place of a read in the log: behind a main revision, at a log time in milliseconds. See Machine.Behind.
 type Place struct {

@@ -53,7 +53,7 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 		default:
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
-		if op != nil && len(x.local.Out)-from >= pieceBytes {
+		if op != nil && (len(x.local.Out)-from >= pieceBytes || x.gap != nil) {
 			x.piece(op, from)
 		}
 	}
@@ -64,7 +64,10 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 // readers get the store's lock meanwhile.
 func (x *execution) piece(op *LocalOp, from int) {
 	if op.Long == nil {
-		op.Long = &LongReply{}
+		op.Long = &LongReply{Reads: map[int]*LocalOp{}}
+	}
+	if x.gap != nil {
+		op.Long.Reads[len(op.Long.Pieces)], x.gap = x.gap, nil
 	}
 	op.Long.Pieces = append(op.Long.Pieces, slices.Clone(x.local.Out[from:]))
 	x.local.Out = x.local.Out[:from]

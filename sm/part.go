@@ -75,11 +75,5 @@ func (w *partWalk) look(store *mvcc.Store) (done bool, err error) {
 			return false, err
 		}
 	}
-	return w.hasher.Step(partStep, func(meanwhile func()) {
-		store.RUnlock()
-		defer store.RLock()
-		if meanwhile != nil {
-			meanwhile()
-		}
-	})
+	return w.hasher.Step(partStep, store.Pause())
 }

@@ -4,6 +4,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 )
 
 // keepMax is the largest buffer of unsent bytes that is kept for reuse.
@@ -19,9 +21,10 @@ type Conn struct {
 	wants  uint32 // events that the loop watches for
 	out    []byte // written and not taken by the socket yet, from sent on
 	sent   int
-	kept   bool // some waits for Loop.Flush
-	deaf   bool // nothing more is read
-	broken bool // nothing more can be written
+	rest   pieces.Queue // behind out, which is not empty then
+	kept   bool         // some waits for Loop.Flush
+	deaf   bool         // nothing more is read
+	broken bool         // nothing more can be written
 	closed bool
 }
 
@@ -29,12 +32,16 @@ type Conn struct {
 func (c *Conn) Fd() int { return c.fd }
 
 // Buffered returns how many written bytes the socket has not taken yet.
-func (c *Conn) Buffered() int { return len(c.out) - c.sent }
+func (c *Conn) Buffered() int { return len(c.out) - c.sent + c.rest.Len() }
 
 // Write takes all of b. The loop sends it with the next Flush or before. If the socket does not take all of it, the rest is kept and sent later.
 // After an error of the socket, written bytes are dropped, and Ended follows.
 func (c *Conn) Write(b []byte) {
 	if c.closed || c.broken || len(b) == 0 {
+		return
+	}
+	if c.rest.Len() > 0 {
+		c.rest.Write(b)
 		return
 	}
 	if len(c.out) == 0 && c.loop.keep(c, b) || c.broken || c.closed {
@@ -48,6 +55,22 @@ func (c *Conn) Write(b []byte) {
 		b = b[n:]
 	}
 	c.out = append(c.out, b...)
+	c.watch(c.wants | unix.EPOLLOUT)
+}
+
+// Give is Write for a piece of a long reply, which then belongs to the connection. The loop sends one piece at a time, between other events.
+func (c *Conn) Give(piece []byte) {
+	if c.kept {
+		c.loop.Flush()
+	}
+	if c.closed || c.broken {
+		return
+	}
+	if len(c.out) == 0 {
+		c.out = piece
+	} else {
+		c.rest.Give(piece)
+	}
 	c.watch(c.wants | unix.EPOLLOUT)
 }
 
@@ -72,7 +95,7 @@ func (c *Conn) put(b []byte) (int, bool) {
 }
 
 // fail drops everything written from now on. The loop learns of the error by an event.
-func (c *Conn) fail() { c.broken, c.out, c.sent = true, nil, 0 }
+func (c *Conn) fail() { c.broken, c.out, c.sent, c.rest = true, nil, 0, pieces.Queue{} }
 
 // send goes on with the bytes that the socket has not taken.
 func (c *Conn) send() {
@@ -82,7 +105,9 @@ func (c *Conn) send() {
 			return
 		}
 	}
-	if c.Buffered() == 0 {
+	if c.sent == len(c.out) && c.rest.Len() > 0 {
+		c.out, c.sent = c.rest.Take(c.rest.Len()), 0
+	} else if c.Buffered() == 0 {
 		if c.out, c.sent = c.out[:0], 0; cap(c.out) > keepMax {
 			c.out = nil
 		}
@@ -156,7 +181,7 @@ func (c *Conn) Close() {
 		c.put(c.out[c.sent:])
 	}
 	c.closed = true
-	c.out, c.sent = nil, 0
+	c.out, c.sent, c.rest = nil, 0, pieces.Queue{}
 	if c.loop.conns[c.fd] == c {
 		c.loop.conns[c.fd] = nil
 	}

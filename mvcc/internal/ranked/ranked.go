@@ -47,7 +47,8 @@ type Root struct {
 	many   bool // at is a row
 }
 
-// Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone counts as a read.
+// Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone counts as a read. A clone may be read
+// at any time until it is released.
 type Forest struct {
 	leaves *slab.Arena
 	blobs  *slab.Arena

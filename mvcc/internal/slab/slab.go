@@ -10,12 +10,14 @@
 // classes.
 //
 // A slab does not know the users of its slots. A slot that is freed too early soon belongs to something else. Nothing here is safe for concurrent
-// use, but any number of goroutines may read slots (Bytes, Pointer) while nobody allocates or frees.
+// use, but any number of goroutines may read slots (Bytes, Pointer) while nobody allocates or frees. A slot that stays in use may be read at
+// any time.
 package slab
 
 import (
 	"fmt"
 	"math/bits"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -79,8 +81,9 @@ type chunk struct {
 // Arena is a set of chunks.
 type Arena struct {
 	o      Options
-	chunks []chunk  // number 0 is never used
-	spare  []uint32 // numbers of chunks given back
+	chunks []chunk                 // number 0 is never used
+	shown  atomic.Pointer[[]chunk] // chunks in its whole capacity, for Pointer, which may run while chunks grows
+	spare  []uint32                // numbers of chunks given back
 	room   [classes]uint32
 	empty  [classes]uint32 // the one empty chunk kept; it is in the room list too
 	idle   int64           // bytes of the empty chunks that are kept; at most idleMax
@@ -95,7 +98,15 @@ type Arena struct {
 
 // New returns an empty arena; it takes nothing from the system before the first Alloc.
 func New(o Options) *Arena {
-	return &Arena{o: o, chunks: make([]chunk, 1, 4)}
+	a := &Arena{o: o}
+	a.setChunks(make([]chunk, 1, 4))
+	return a
+}
+
+func (a *Arena) setChunks(chunks []chunk) {
+	all := chunks[:cap(chunks)]
+	a.chunks = chunks
+	a.shown.Store(&all)
 }
 
 // Alloc returns a slot of at least n bytes, n > 0. Its content is undefined.
@@ -186,7 +197,7 @@ func (a *Arena) giveBack(id uint32) {
 
 // Pointer returns the address of a slot. It is good until the slot is freed.
 func (a *Arena) Pointer(r Ref) unsafe.Pointer {
-	return unsafe.Add(a.chunks[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
+	return unsafe.Add((*a.shown.Load())[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
 }
 
 // Bytes returns the first n bytes of a slot, which must be that large.
@@ -256,7 +267,8 @@ func (a *Arena) Release() {
 	for _, region := range append(a.small.regions, a.huge.regions...) {
 		unmapMemory(region)
 	}
-	*a = *New(a.o)
+	*a = Arena{o: a.o}
+	a.setChunks(make([]chunk, 1, 4))
 }
 
 func (a *Arena) allocLarge(n int) Ref {
@@ -295,7 +307,7 @@ func (a *Arena) number() uint32 {
 	if a.o.Narrow && len(a.chunks) == narrowChunks {
 		panic(fmt.Sprintf("slab: %d chunks of %d bytes are in use, and 32 bits name no more", narrowChunks-1, chunkSize))
 	}
-	a.chunks = append(a.chunks, chunk{})
+	a.setChunks(append(a.chunks, chunk{}))
 	return uint32(len(a.chunks) - 1)
 }
 

@@ -1,0 +1,46 @@
+// Package pieces queues the bytes that wait for a socket. Long replies come in pieces, and stay in them, since an event loop has no time to copy
+// them.
+package pieces
+
+import "bytes"
+
+// joinMax is the length up to which written bytes are added to the last piece.
+const joinMax = 256 << 10
+
+// Queue holds bytes in order. The zero value is empty.
+type Queue struct {
+	list  [][]byte
+	bytes int
+}
+
+// Len returns the number of bytes.
+func (q *Queue) Len() int { return q.bytes }
+
+// Give adds a piece, which then belongs to the queue, with its capacity.
+func (q *Queue) Give(piece []byte) {
+	if len(piece) > 0 {
+		q.list, q.bytes = append(q.list, piece), q.bytes+len(piece)
+	}
+}
+
+// Write adds a copy of b.
+func (q *Queue) Write(b []byte) {
+	last := len(q.list) - 1
+	if last < 0 || len(q.list[last])+len(b) > joinMax {
+		q.Give(bytes.Clone(b))
+		return
+	}
+	q.list[last], q.bytes = append(q.list[last], b...), q.bytes+len(b)
+}
+
+// Take removes the first piece, or most bytes of it, and gives them to the caller. The queue must not be empty.
+func (q *Queue) Take(most int) []byte {
+	piece := q.list[0]
+	if len(piece) > most {
+		piece, q.list[0] = piece[:most:most], piece[most:]
+	} else {
+		q.list[0], q.list = nil, q.list[1:]
+	}
+	q.bytes -= len(piece)
+	return piece
+}

@@ -1,0 +1,39 @@
+package clients
+
+import "github.com/redoubt-db/redoubt/resp"
+
+// readDoneInPieces is readDone for a reply from the pool. Only its last piece is copied. The others go to the transport as they are.
+func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
+	last := len(reply) - 1
+	switch {
+	case last == 0 || s.closed:
+		s.readDone(op, resp.Raw(reply[0]))
+	case op.then != nil || op.mute:
+		parts := make([]resp.Value, len(reply))
+		for i, piece := range reply {
+			parts[i] = resp.Raw(piece)
+		}
+		s.readDone(op, resp.Joined(parts...))
+	default:
+		s.long.Give(s.out)
+		s.out = nil
+		for _, piece := range reply[:last] {
+			s.long.Give(piece)
+		}
+		s.window.replied(s.long.Len())
+		s.checkOutput()
+		s.measure()
+		s.readDone(op, resp.Raw(reply[last]))
+	}
+}
+
+// sendLong hands n bytes of long replies to the transport.
+func (s *Session) sendLong(n int) {
+	for n > 0 {
+		piece := s.long.Take(n)
+		n -= len(piece)
+		s.left += int64(len(piece))
+		s.svc.stats.OutputBytes.Add(int64(len(piece)))
+		s.conn.Give(piece)
+	}
+}

@@ -1,0 +1,52 @@
+package command
+
+import (
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// longRange is GETRANGE on the pool, with the reply for an absent key.
+func (c *ReadCall) longRange(start, end int64, absent resp.Value) (resp.Value, error) {
+	t, ok, err := c.View.Text(c.At(1))
+	if !ok {
+		return absent, err
+	}
+	from, to := keyspace.RangeOf(t.Len(), start, end)
+	reply := c.long()
+	c.View.UnlockedFor((to-from)/bytesOfItem, func() {
+		reply.BulkFrom(to-from, func(dst []byte, at int) { t.Read(dst, from+at) })
+	})
+	return reply.Value(), nil
+}
+
+// bytesOfItem is how many bytes of a string take as long to copy as one item of a list.
+const bytesOfItem = 64
+
+// longMGet is MGET on the pool.
+func (c *ReadCall) longMGet() resp.Value {
+	type found struct {
+		keyspace.Text
+		ok bool
+	}
+	var texts []found
+	c.View.InGroups(c.From(1), func(first bool, keys [][]byte) {
+		if first {
+			c.long().Array(c.Len() - 1)
+		}
+		texts = texts[:0]
+		for _, key := range keys {
+			t, ok, _ := c.View.Text(key) // a key of another type counts as absent
+			texts = append(texts, found{t, ok})
+		}
+		c.View.Unlocked(func() {
+			for _, t := range texts {
+				if t.ok {
+					c.reply.BulkFrom(t.Len(), t.Read)
+				} else {
+					c.reply.Put(resp.Null())
+				}
+			}
+		})
+	})
+	return c.reply.Value()
+}

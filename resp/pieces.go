@@ -1,0 +1,97 @@
+package resp
+
+import "slices"
+
+// A long reply is kept in pieces. One slice would be copied each time that it grows. Go cannot interrupt a copy, so the collector, and with
+// it the whole program, would wait for the end of one.
+const (
+	pieceBytes = 512<<10 - pieceSlack
+	pieceSlack = 1 << 10  // room for headers and numbers behind pieceBytes
+	aliasLeast = 32 << 10 // shorter Raw values are copied into a piece
+)
+
+// Pieces is Encode for a reply of any length. It returns at least one piece, and each has about half a megabyte at most. They may alias Raw
+// values, but no other strings of v.
+func (v Value) Pieces(p Protocol) [][]byte {
+	r := Reply{p: p}
+	r.put(v, true)
+	pieces := make([][]byte, 0, len(r.full)+1)
+	for _, piece := range r.full {
+		pieces = append(pieces, piece.bytes())
+	}
+	if len(r.buf) > 0 || len(pieces) == 0 {
+		pieces = append(pieces, r.buf)
+	}
+	return pieces
+}
+
+// BulkFrom adds a bulk string of n bytes. read fills dst with the bytes from an offset on. It panics as Bulk does.
+func (r *Reply) BulkFrom(n int, read func(dst []byte, at int)) {
+	if r.Most > 0 && r.Len()+int64(n) > r.Most {
+		panic(ErrTooLong)
+	}
+	r.buf = AppendHeader(r.buf, '$', n)
+	r.fill(n, read)
+	r.buf = append(r.buf, '\r', '\n')
+}
+
+func (r *Reply) longBulk(b []byte) {
+	r.buf = AppendHeader(r.buf, '$', len(b))
+	r.write(b)
+	r.buf = append(r.buf, '\r', '\n')
+}
+
+func (r *Reply) put(v Value, alias bool) {
+	switch v.kind {
+	case kindArray, kindSet, kindPush, kindMap, kindJoined:
+		r.makeRoom()
+		r.buf = v.appendListHead(r.buf, r.p)
+		for _, item := range v.list() {
+			r.put(item, alias)
+		}
+	case kindBulk:
+		if b := v.bytes(); len(r.buf)+len(b) > pieceBytes {
+			r.longBulk(b)
+		} else {
+			r.buf = AppendBulk(r.buf, b)
+		}
+	case kindRaw:
+		if !alias || v.num < aliasLeast {
+			r.write(v.bytes())
+			return
+		}
+		for piece := range slices.Chunk(v.bytes(), pieceBytes+pieceSlack) {
+			r.cut(piece)
+		}
+		r.cut(nil)
+	default:
+		r.makeRoom()
+		r.buf = v.Append(r.buf, r.p)
+	}
+}
+
+func (r *Reply) write(b []byte) { r.fill(len(b), func(dst []byte, at int) { copy(dst, b[at:]) }) }
+
+func (r *Reply) fill(n int, read func(dst []byte, at int)) {
+	r.makeRoom()
+	for at := 0; at < n; r.makeRoom() {
+		from, some := len(r.buf), min(n-at, pieceBytes-len(r.buf))
+		r.buf = slices.Grow(r.buf, some)[:from+some]
+		read(r.buf[from:], at)
+		at += some
+	}
+}
+
+// makeRoom begins the next piece if the present one is full.
+func (r *Reply) makeRoom() {
+	if len(r.buf) >= pieceBytes {
+		r.cut(make([]byte, 0, pieceBytes+pieceSlack))
+	}
+}
+
+func (r *Reply) cut(next []byte) {
+	if len(r.buf) > 0 {
+		r.full, r.size = append(r.full, Raw(r.buf)), r.Len()
+	}
+	r.buf = next
+}

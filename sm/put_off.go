@@ -1,0 +1,62 @@
+package sm
+
+import (
+	"strings"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// This file takes long reads out of apply: see keyspace.KeptKeys.
+
+// quickReplyMax is how many bytes of a reply an event loop or apply makes. That takes about a millisecond.
+const quickReplyMax = 2 << 20
+
+// tooLongFor returns the reply to a read that exceeds its limit. If that was only quickReplyMax, the read has to run again elsewhere.
+func tooLongFor(view *keyspace.View, hurried bool) resp.Value {
+	if hurried {
+		view.PutOff()
+	}
+	return replyTooLong()
+}
+
+// readOrKeep runs the read in x.read for op. If that takes long, it returns the keys for a later run instead of a reply.
+func (x *execution) readOrKeep(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.KeptKeys) {
+	x.view.Quick = op.Patient && spec.Flags&command.Long == 0
+	v := x.runReadFor(op, spec)
+	if x.view.Need()&keyspace.NeedLong == 0 {
+		return v, nil
+	}
+	if args := x.read.From(0); namesItsKeys(spec) {
+		if kept := x.view.Keep(args, spec.Keys.Positions(nil, args)); kept != nil {
+			return resp.None, kept
+		}
+	}
+	x.view.TakeTime()
+	return x.runReadFor(op, spec), nil
+}
+
+// namesItsKeys reports whether a read uses only keys that are among its arguments. Only such a read can be taken out of apply.
+func namesItsKeys(spec *command.Spec) bool {
+	return !spec.Keys.None() && !strings.HasPrefix(spec.Name, "SORT")
+}
+
+// queuedRead runs a read of a MULTI block, or leaves a gap in the reply for it.
+func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
+	v, kept := x.readOrKeep(spec, op)
+	if kept != nil {
+		x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(x.args), Late: true, Kept: kept}
+	}
+	return v
+}
+
+// DropKept releases the keys of the op's reads that were put off, if nobody will run them.
+func (op *LocalOp) DropKept() {
+	op.Kept.Drop()
+	if op.Long != nil {
+		for _, read := range op.Long.Reads {
+			read.Kept.Drop()
+		}
+	}
+}
