@@ -3,8 +3,10 @@ package command
 import (
 	"strconv"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/script"
 )
 
 // Errors of commands that a script calls, in the words of Redis 7.0.
@@ -28,6 +30,7 @@ type Nested struct {
 
 	rests    bool  // View is pinned: others may use the store between two commands, and within long ones
 	readOnly bool  // the script may not write
+	strict   bool  // see keyspace.ScriptLimits
 	short    Error // why the script may not add data before it has written anything; empty if it may
 
 	read  ReadCall
@@ -91,6 +94,11 @@ func (n *Nested) admit(argv [][]byte) (*Spec, error) {
 func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	if spec == nil {
 		return n.runBuiltIn(argv)
+	}
+	if spec.ACL&(acl.SortedSet|acl.Geo) != 0 && n.strict {
+		for _, arg := range argv[2:] {
+			n.work += keyspace.Work(script.NumberSteps(arg))
+		}
 	}
 	if !spec.ReadsOnly(argv) {
 		return n.change(spec, argv, p)

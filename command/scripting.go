@@ -172,7 +172,7 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 	e.function = r.Function
 	r.Commands, r.Limits = by.commands(&e.Nested), script.Limits(limits)
 	var budget *keyspace.Budget
-	if limits.Strict {
+	if e.strict = limits.Strict; e.strict {
 		e.read.reply.Most, budget = limits.Bytes, e.budget()
 	}
 	if heard {

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/script/lua"
@@ -54,4 +55,19 @@ func (c *Cost) compile(source, text string, l Limits) (chunk *lua.Chunk, err err
 			panic(ErrTooLarge)
 		}
 	})
+}
+
+// NumberSteps returns the steps for an argument that a command may read as a score. Some numbers, such as 5e-324, take as long to read as
+// many commands take to run. Other texts cost nothing.
+func NumberSteps(arg []byte) int {
+	const plainMax = 24 // bytes of a number without an exponent that is read quickly
+	if len(arg) < len("1e309") || arg[0] > '9' || len(arg) <= plainMax && bytes.IndexByte(arg, 'e') < 0 && bytes.IndexByte(arg, 'E') < 0 {
+		return 0
+	}
+	text := strings.TrimLeft(string(arg), "( ")
+	if strings.Trim(text, "+-.0123456789eE") != "" {
+		return 0
+	}
+	f, _ := lua.ScanNumber(text)
+	return 2 * lua.ScanSteps(text, f) // it is read here too
 }

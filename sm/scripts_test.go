@@ -52,6 +52,7 @@ func TestScriptCostsFromTheirVersion(t *testing.T) {
 		{"EVAL|local s = ('1'):rep(1e4) for i = 1, 100 do tonumber(s) end return 1|0", ":1|", outOfSteps},
 		{"EVAL|local s = ('1'):rep(1e5) redis.call('SET', 'a', s) for i = 1, 30 do redis.call('COPY', 'a', 'b', 'REPLACE') end return 1|0", ":1|", outOfSteps},
 		{"EVAL|local s = ('1'):rep(4e5) return redis.call('EXISTS', s, s, s)|0", ":0|", outOfMemory},
+		{"EVAL|for i = 1, 100 do redis.call('ZCOUNT', 'z', '(5e-324', 5e-324) end return 1|0", ":1|", outOfSteps},
 		{"EVAL|return server == redis and server.SERVER_NAME .. server.VALKEY_VERSION|0", "-ERR user_script:1: Script attempted to access nonexistent global variable 'server'...", "$12|redoubt7.2.4|"},
 		{"EVAL|return redis.VALKEY_VERSION_NUM|0", "$-1|", ":459268|"},
 		{"FUNCTION|LOAD|#!lua name=v\nserver.register_function(server.SERVER_NAME, function() return server.call('PING') end)", "-ERR Error registering...", "$1|v|"},
