@@ -52,6 +52,7 @@ func TestMemoryIsChargedFirst(t *testing.T) {
 		"for i = 1, 1000 do t[i] = {err = s} end return t",
 		"for i = 1, 1000 do t[i] = {verbatim_string = {format = 'txt', string = s}} end return t",
 		"for i = 1, 20 do t = {t, t} end return t",
+		"for i = 1, 8 do t[i] = s .. i end for i = 1, 3 do local v = s .. i end for i = 9, 13 do t[i] = s .. i end",
 		"s:match(s)",
 		"s:match(('('):rep(32) .. '.*' .. (')'):rep(32))",
 		"s:gsub(('('):rep(32) .. '.*' .. (')'):rep(32), type)",
@@ -147,6 +148,24 @@ func TestCostWithin(t *testing.T) {
 					t.Errorf("%v within %v: %v", cost, c.set, cost.Within(c.set))
 				}
 			}
+		}
+	}
+}
+
+// TestRunsLeaveNothing: neither the settings of cjson nor registered functions reach the next run.
+func TestRunsLeaveNothing(t *testing.T) {
+	l, err := CompileLibrary(`#!lua name=l
+		for i = 1, 20 do local garbage = ('x'):rep(1e5) end
+		redis.register_function{function_name = 'f', description = ('x'):rep(3e5), callback = function()
+			return cjson.encode(1.125), cjson.encode_number_precision(1)
+		end}`, smallMemory)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := NewFunctionEngine()
+	for i := range 6 {
+		if v, err := e.Run(Run{Library: l, Function: "f", Limits: smallMemory}); string(v.Text()) != "1.125" {
+			t.Fatalf("run %d gives %s, %v", i, v.Text(), err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/script"
 )
 
@@ -75,6 +76,7 @@ func TestCommandsOfScriptsCount(t *testing.T) {
 	r.do(" CONFIG script-steps-max 100000 script-memory-max 1048576 max-result-size 200000")
 	r.says("EVAL|for i = 1, 300 do redis.call('EXISTS', 'k') end return 1|0", ":1|")
 	r.says("EVAL|for i = 1, 600 do redis.call('EXISTS', 'k') end return 1|0", outOfSteps)
+	r.says("EVAL|local t = {('x'):rep(500):byte(1, 500)} for i = 1, 11 do pcall(redis.call, 'GET', unpack(t)) end|0", outOfSteps)
 	r.says("SETRANGE|bits|30000|x", ":30001|")
 	r.says("EVAL|for i = 1, 100 do redis.call('BITCOUNT', 'bits') end|0", outOfSteps)
 	r.says("EVAL|for i = 1, 15 do redis.call('PUBLISH', 'c', ('x'):rep(1e4)) end|0", tooMuch)
@@ -112,15 +114,21 @@ func TestFailedRestoreKeepsLibraries(t *testing.T) {
 
 // TestRandomOfScripts: a member that answers reads in between draws the same numbers as one that answers nobody.
 func TestRandomOfScripts(t *testing.T) {
-	draw := words("EVAL redis.call('APPEND','k',math.random(1e9)..',') 0")
 	heard, unheard := scripted(t), scripted(t)
-	for range 2 {
-		b := &batch{}
-		heard.ride(b, "EVAL_RO return(math.random(9)) 0")
-		b.add(AppendCommand(nil, 0, draw), LocalOp{})
-		heard.run(b)
-		unheard.apply(SealBatch(nil, unheard.header(b.count), b.body))
+	local, waits := unheard.o.Local, false
+	unheard.o.Local = func(node, incarnation, number uint64) *Local {
+		if !waits {
+			return nil
+		}
+		return local(node, incarnation, number)
 	}
+	for _, r := range []*rig{heard, unheard} {
+		r.forgetsCompiled()
+		for range 2 {
+			r.multi(nil, "GET k", "EVAL redis.call('APPEND','k',math.random(1e9)..',') 0")
+		}
+	}
+	waits = true
 	drawn := heard.do("GET k")
 	unheard.expect(unheard.do("GET k"), drawn)
 	if numbers := strings.Split(strings.Split(drawn, "|")[1], ","); len(numbers) != 3 || numbers[0] == numbers[1] {
@@ -173,4 +181,57 @@ func TestScriptsOfOneRequest(t *testing.T) {
 	}
 	const quick = "EVAL return(1) 0"
 	r.expect(r.multi(nil, quick, quick, quick), "*3|:1|:1|:1|")
+}
+
+func TestScriptsThatMayNotWrite(t *testing.T) {
+	const flagged = "-ERR Can not execute a script with write flag using *_ro command.|"
+	r := scripted(t)
+	r.says("EVAL|#!lua flags=no-writes\nreturn redis.pcall('SET', 'k', 1)|0", "-ERR Write commands are not allowed from read-only scripts.|")
+	r.says("EVAL_RO|#!lua\nreturn 1|0", flagged)
+	r.says("FUNCTION|LOAD|"+libraryOf("f", ""), "$1|f|")
+	r.says("FCALL_RO|f|0", flagged)
+}
+
+func TestScriptWithTooFewKeys(t *testing.T) {
+	scripted(t).says("EVAL|return 1|2|k", "-ERR Number of keys can't be greater than number of args|")
+}
+
+// TestScriptLeavesNothingHalfDone: a command that fails is undone, and a script's SELECT ends with the script.
+func TestScriptLeavesNothingHalfDone(t *testing.T) {
+	r := scripted(t)
+	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{
+		{Name: "HALF", Arity: command.Exactly(2), Write: func(c *command.WriteCall) (resp.Value, error) {
+			c.Tx.Delete(c.At(1))
+			return resp.None, command.Error("ERR half")
+		}},
+		{Name: "THENDB", Arity: command.Exactly(3), Write: func(c *command.WriteCall) (resp.Value, error) {
+			_, err := c.Scripting.Table.Lookup([]byte("EVAL")).Write(c)
+			return resp.Int(int64(c.Tx.Database())), err
+		}},
+	})...)
+	r.forgetsCompiled()
+	r.says("EVAL|redis.call('SET', 'k', 1) redis.pcall('HALF', 'k') return redis.call('GET', 'k')|0", "$1|1|")
+	r.says("THENDB|redis.call('SELECT', 3)|0", ":0|")
+}
+
+// TestLibraryOfTheState: a node calls the stored code, even if it has loaded another library of that name last.
+func TestLibraryOfTheState(t *testing.T) {
+	r := scripted(t)
+	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{{Name: "UNDONE", Arity: command.Exactly(4), Write: func(c *command.WriteCall) (resp.Value, error) {
+		_, err := c.Scripting.Table.Lookup([]byte("FUNCTION")).Lookup(c.At(1)).Write(c)
+		return resp.None, command.Error(fmt.Sprint("ERR undone after ", err))
+	}}})...)
+	r.forgetsCompiled()
+	r.says("FUNCTION|LOAD|"+libraryOf("f", ""), "$1|f|")
+	r.says("UNDONE|LOAD|REPLACE|"+strings.Replace(libraryOf("f", ""), "1", "2", 1), "-ERR undone after <nil>|")
+	r.says("FCALL|f|0", ":1|")
+}
+
+func TestScriptFlushLeavesLibraries(t *testing.T) {
+	r := scripted(t)
+	r.says("FUNCTION|LOAD|"+libraryOf("f", ""), "$1|f|")
+	before := fmt.Sprint(r.m.Space().ScriptsInUse())
+	r.says("EVAL|return 1|0", ":1|")
+	r.says("SCRIPT|FLUSH", "+OK|")
+	r.expect(fmt.Sprint(r.m.Space().ScriptsInUse()), before)
 }

@@ -44,7 +44,7 @@ var programGrammar = map[string][]string{
 		"redis.pcall(<command>)", "redis.pcall(<command>)", "redis.pcall(<command>)",
 		"#t", "t.missing", "table.foreach(t,rawequal)", "cjson.encode(t)", "table.maxn(t)",
 		"tonumber(s)", "({[s]=1})[z]", "s<z", "s..n", "string.find('x',s)", "string.gsub(s,'',z)",
-		"string.format('%99.99f',n)", "select('#',unpack(a))", "loadstring(rep(<code>,4e6))",
+		"string.format('%99.99f',n)", "pcall(" + strings.Repeat("pcall,", 80) + "assert,unpack(a))", "loadstring(rep(<code>,4e6))",
 	},
 	"code": {"'a()'", "'a=a.a '", "'a=function()end '"},
 	"use": {
