@@ -15,7 +15,7 @@ func TestInfoLikeLaterRedis(t *testing.T) {
 		"hpersist -5 write fast", "hgetdel -5 write fast", "hgetex -5 write fast", "hsetex -6 write denyoom fast",
 		"increx -2 write denyoom fast", "msetex -4 write denyoom movablekeys", "delex -2 write fast", "digest 2 readonly fast",
 		"delifeq 3 write fast",
-		"xdelex -5 write fast", "xackdel -6 write fast", "xnack -7 write fast", "xcfgset -2 write fast",
+		"xdelex -5 write fast", "xackdel -6 write fast", "xnack -7 write fast", "xcfgset -2 write fast", "xidmprecord 5 write denyoom fast",
 		"lmovem -5 write denyoom", "blmovem -6 write denyoom blocking",
 		"sunioncard -3 readonly movablekeys", "sdiffcard -3 readonly movablekeys",
 	} {

@@ -262,9 +262,9 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 	}
 	if o.producer != nil {
 		if o.sent == nil {
-			o.sent = keyspace.ContentID(pairs)
+			o.sent = s.ContentID(o.producer, pairs)
 		}
-		if entry, ok := s.Sent(o.producer, o.sent); ok {
+		if entry, ok := s.Sent(o.producer, o.sent, id); ok {
 			return streamIDBulk(entry), nil
 		}
 	}

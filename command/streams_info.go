@@ -90,7 +90,7 @@ func xInfoGroups(c *ReadCall) (resp.Value, error) {
 			resp.BulkString("pending"), resp.Int(int64(s.PendingCount(g.Name))),
 			resp.BulkString("last-delivered-id"), streamIDBulk(g.Last),
 			resp.BulkString("entries-read"), entriesRead(&g),
-			resp.BulkString("lag"), resp.Int(int64(s.Lag(&g)))))
+			resp.BulkString("lag"), resp.Int(s.ShownLag(&g))))
 	}
 	return resp.Array(list...), nil
 }
@@ -206,7 +206,7 @@ func infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) 
 		resp.BulkString("name"), resp.Bulk(g.Name),
 		resp.BulkString("last-delivered-id"), streamIDBulk(g.Last),
 		resp.BulkString("entries-read"), entriesRead(g),
-		resp.BulkString("lag"), resp.Int(int64(s.Lag(g))),
+		resp.BulkString("lag"), resp.Int(s.ShownLag(g)),
 		resp.BulkString("pel-count"), resp.Int(total),
 		resp.BulkString("pending"), resp.Array(pending...),
 		resp.BulkString("consumers"), resp.Array(consumers...))

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -9,14 +10,16 @@ import (
 
 // Errors of options and commands on streams that Redis 7.0 does not have.
 const (
-	errIDsNumber    Error = "ERR Parameter `numids` should be greater than 0"
+	errIDsNumber    Error = "ERR Number of IDs must be a positive integer"
 	errIDsCount     Error = "ERR The `numids` parameter must match the number of arguments"
-	errOnceSeconds  Error = "ERR invalid duration: it is between 1 and 86400 seconds"
-	errOnceMost     Error = "ERR invalid maxsize: it is between 1 and 10000"
-	errRetryCount   Error = "ERR Invalid RETRYCOUNT option argument for XNACK"
-	errProducer     Error = "ERR IDMP and IDMPAUTO need ids that are not empty"
+	errIDsMissing   Error = "ERR IDS option is required"
+	errNackMode     Error = "ERR mode must be SILENT, FAIL, or FATAL"
+	errNackNumber   Error = "ERR numids must be a positive integer"
+	errNackCount    Error = "ERR number of IDs doesn't match numids"
+	errNackMissing  Error = "ERR syntax error, expected IDS keyword"
+	errRetryCount   Error = "ERR Invalid RETRYCOUNT value, must be >= 0"
 	errClaimInteger Error = "ERR min-idle-time is not an integer or out of range"
-	errClaimNegate  Error = "ERR min-idle-time is negative"
+	errClaimNegate  Error = "ERR min-idle-time must be a positive integer"
 )
 
 // newerStreams are the commands on streams that Redis 7.0 does not have.
@@ -39,6 +42,10 @@ func newerStreams() []Spec {
 			Needs:   keyspace.SemanticsOfNewerStreams,
 			Summary: "Sets the IDMP configuration parameters for a stream.", Complexity: "O(1)",
 			Arity: AtLeast(2), Keys: KeyAt(1).As("RW update"), Flags: Fast, Write: xCfgSet},
+		{Name: "XIDMPRECORD", Syntax: "key producer-id idempotent-id stream-id", Since: "8.6.2",
+			Needs:   keyspace.SemanticsOfRedis8,
+			Summary: "Notes a producer's own id of an entry that exists. Append-only files of Redis have it.", Complexity: "O(1)",
+			Arity: Exactly(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, Write: xIdmpRecord},
 	}
 }
 
@@ -55,49 +62,43 @@ func (a args) refsOf(i int) (refs keyspace.Refs, ok bool) {
 	return 0, false
 }
 
-// idBlock reads "IDS numids id [id ...]" from argument i on. next is the index of the argument behind it.
-func (a args) idBlock(i int) (ids []keyspace.StreamID, next int, err error) {
-	if i+1 >= len(a) {
-		return nil, 0, errSyntax
-	}
+// idBlock returns the ids of "IDS numids id [id ...]" at argument i, as they were sent. The commands have different errors for numids.
+func (a args) idBlock(i int, wrongNumber, wrongCount Error) (args, error) {
 	n, ok := parseInt(a[i+1])
 	if !ok || n <= 0 {
-		return nil, 0, errIDsNumber
+		return nil, wrongNumber
 	}
-	first := i + 2
-	if n > int64(len(a)-first) {
-		return nil, 0, errIDsCount
+	if n > int64(len(a)-i-2) {
+		return nil, wrongCount
 	}
-	next = first + int(n)
-	ids, err = a[:next].streamIDs(first)
-	return ids, next, err
+	return a[i+2:][:n], nil
 }
 
-// idsAndRefs reads the arguments of XDELEX and XACKDEL from i on.
-func (a args) idsAndRefs(i int) (ids []keyspace.StreamID, refs keyspace.Refs, err error) {
-	said := false
-	for i < len(a) {
-		if given, ok := a.refsOf(i); ok && !said {
+// idsAndRefs reads the arguments of XDELEX and XACKDEL from i on. Redis checks the ids only if it has found their stream and group.
+func (c *WriteCall) idsAndRefs(i int, found bool) (ids []keyspace.StreamID, refs keyspace.Refs, err error) {
+	var block args
+	said, lenient := false, c.Tx.Since(keyspace.SemanticsOfRedis8)
+	for ; i < c.Len(); i++ {
+		if given, ok := c.refsOf(i); ok && !said {
 			refs, said = given, true
-			i++
 			continue
 		}
-		if !a.Is(i, "IDS") || ids != nil {
+		if !c.Is(i, "IDS") || i+1 == c.Len() || block != nil && !lenient {
 			return nil, 0, errSyntax
 		}
-		if ids, i, err = a.idBlock(i); err != nil {
+		if block, err = c.idBlock(i, errIDsNumber, errIDsCount); err != nil {
 			return nil, 0, err
 		}
-		if i < len(a) && !said {
-			if _, ok := a.refsOf(i); !ok {
-				return nil, 0, errIDsCount
-			}
-		}
+		i += 1 + len(block)
 	}
-	if ids == nil {
-		return nil, 0, errSyntax
+	if block == nil {
+		return nil, 0, errIDsMissing
 	}
-	return ids, refs, nil
+	if !found && lenient {
+		return make([]keyspace.StreamID, len(block)), refs, nil
+	}
+	ids, err = block.streamIDs(0)
+	return ids, refs, err
 }
 
 // Results of XDELEX and XACKDEL for one id.
@@ -116,39 +117,42 @@ func unknownEntries(n int) resp.Value {
 }
 
 func xDelEx(c *WriteCall) (resp.Value, error) {
-	ids, refs, err := c.idsAndRefs(2)
-	if err != nil {
-		return resp.None, err
-	}
 	s, err := c.Tx.Stream(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}
-	if !s.Exists() {
-		return unknownEntries(len(ids)), nil
+	ids, refs, err := c.idsAndRefs(2, s.Exists())
+	if err != nil || !s.Exists() {
+		return unknownEntries(len(ids)), err
 	}
-	return c.deleteEntries(&s, ids, refs, func(keyspace.StreamID) bool { return true }), nil
+	return c.deleteEntries(&s, ids, refs, nil), nil
 }
 
-// deleteEntries deletes entries and replies with a result for each id. Entries that are not wanted count as unknown.
-func (c *WriteCall) deleteEntries(s *keyspace.Stream, ids []keyspace.StreamID, refs keyspace.Refs, wanted func(keyspace.StreamID) bool) resp.Value {
-	list, deleted := make([]resp.Value, len(ids)), 0
+// deleteEntries deletes entries and replies with a result for each id. acked has the ids that XACKDEL has acknowledged; the others count as unknown.
+// It is nil for XDELEX.
+func (c *WriteCall) deleteEntries(s *keyspace.Stream, ids []keyspace.StreamID, refs keyspace.Refs, acked map[keyspace.StreamID]bool) resp.Value {
+	list, deleted, asRedis := make([]resp.Value, len(ids)), 0, c.Tx.Since(keyspace.SemanticsOfRedis8)
+	var unreferred []keyspace.StreamID
 	for i, id := range ids {
-		code := entryUnknown
+		code, wanted := entryUnknown, acked == nil || acked[id]
 		now := s.Content()
 		switch {
-		case !wanted(id) || !now.Has(id):
+		case !wanted || !asRedis && !now.Has(id):
 		case refs == keyspace.RefsKeep && now.Referred(id):
 			code = entryNeeded
-		default:
+		case now.Has(id) || acked != nil:
 			code = entryDeleted
 			deleted += s.Delete(ids[i : i+1])
 		}
+		if refs == keyspace.RefsGo && (wanted || !asRedis) {
+			unreferred = append(unreferred, id)
+		}
+		if asRedis {
+			delete(acked, id) // an id that is named again is not pending any more
+		}
 		list[i] = resp.Int(int64(code))
 	}
-	if refs == keyspace.RefsGo {
-		s.RemoveRefs(ids)
-	}
+	s.RemoveRefs(unreferred)
 	if deleted > 0 {
 		c.Tx.Notify(keyspace.ClassStream, "xdel", c.At(1))
 	}
@@ -156,21 +160,14 @@ func (c *WriteCall) deleteEntries(s *keyspace.Stream, ids []keyspace.StreamID, r
 }
 
 func xAckDel(c *WriteCall) (resp.Value, error) {
-	ids, refs, err := c.idsAndRefs(3)
-	if err != nil {
-		return resp.None, err
-	}
 	s, err := c.Tx.Stream(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}
-	known := false
-	if s.Exists() {
-		now := s.Content()
-		_, known = now.Group(c.At(2))
-	}
-	if !known {
-		return unknownEntries(len(ids)), nil
+	_, missing := c.claimFrom(s)
+	ids, refs, err := c.idsAndRefs(3, missing == nil)
+	if err != nil || missing != nil {
+		return unknownEntries(len(ids)), err
 	}
 	acked := make(map[keyspace.StreamID]bool, len(ids))
 	e := s.EditPending(c.At(2))
@@ -180,7 +177,7 @@ func xAckDel(c *WriteCall) (resp.Value, error) {
 		}
 	}
 	e.Flush()
-	return c.deleteEntries(&s, ids, refs, func(id keyspace.StreamID) bool { return acked[id] }), nil
+	return c.deleteEntries(&s, ids, refs, acked), nil
 }
 
 // nacking says how XNACK changes the number of deliveries.
@@ -203,39 +200,53 @@ func (o *nacking) deliveries(n uint64) uint64 {
 	return n
 }
 
-func xNack(c *WriteCall) (resp.Value, error) {
-	o := nacking{retry: -1}
+// nackOptions reads the arguments of XNACK behind the group.
+func (c *WriteCall) nackOptions() (o nacking, ids []keyspace.StreamID, err error) {
+	o.retry = -1
 	for _, mode := range [...]string{"SILENT", "FAIL", "FATAL"} {
 		if c.Is(3, mode) {
 			o.mode = mode
 		}
 	}
-	if o.mode == "" || !c.Is(4, "IDS") {
-		return resp.None, errSyntax
+	if o.mode == "" {
+		return o, nil, errNackMode
 	}
-	ids, i, err := c.idBlock(4)
-	if err != nil {
-		return resp.None, err
-	}
-	for ; i < c.Len(); i++ {
-		switch {
+	var block args
+	for i := 4; i < c.Len() && err == nil; i++ {
+		switch more := i+1 < c.Len(); {
+		case c.Is(i, "IDS") && more && (i == 4 || c.Tx.Since(keyspace.SemanticsOfRedis8)):
+			block, err = c.idBlock(i, errNackNumber, errNackCount)
+			i += 1 + len(block)
 		case c.Is(i, "FORCE"):
 			o.force = true
-		case c.Is(i, "RETRYCOUNT") && i+1 < c.Len():
+		case c.Is(i, "RETRYCOUNT") && more:
 			i++
-			var ok bool
-			if o.retry, ok = parseInt(c.At(i)); !ok || o.retry < 0 {
-				return resp.None, errRetryCount
+			if o.retry, err = c.Int(i); err == nil && o.retry < 0 {
+				err = errRetryCount
 			}
 		default:
-			return resp.None, errSyntax
+			err = Error(fmt.Sprintf("ERR Unrecognized XNACK option '%s'", cString(c.At(i))))
 		}
 	}
+	if err == nil && block == nil {
+		err = errNackMissing
+	}
+	if err == nil {
+		ids, err = block.streamIDs(0)
+	}
+	return o, ids, err
+}
+
+func xNack(c *WriteCall) (resp.Value, error) {
 	s, err := c.Tx.Stream(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}
 	g, err := c.claimFrom(s)
+	if err != nil {
+		return resp.None, err
+	}
+	o, ids, err := c.nackOptions()
 	if err != nil {
 		return resp.None, err
 	}
@@ -256,40 +267,6 @@ func xNack(c *WriteCall) (resp.Value, error) {
 	return resp.Int(n), nil
 }
 
-func xCfgSet(c *WriteCall) (resp.Value, error) {
-	var seconds, most int64
-	for i := 2; i < c.Len(); i += 2 {
-		if i+1 == c.Len() {
-			return resp.None, errSyntax
-		}
-		n, ok := parseInt(c.At(i + 1))
-		switch {
-		case c.Is(i, "IDMP-DURATION"):
-			if seconds = n; !ok || n < 1 || n > keyspace.OnceSecondsMax {
-				return resp.None, errOnceSeconds
-			}
-		case c.Is(i, "IDMP-MAXSIZE"):
-			if most = n; !ok || n < 1 || n > keyspace.OnceMostMax {
-				return resp.None, errOnceMost
-			}
-		default:
-			return resp.None, errSyntax
-		}
-	}
-	if seconds == 0 && most == 0 {
-		return resp.None, errSyntax
-	}
-	s, err := c.Tx.Stream(c.At(1))
-	if err != nil {
-		return resp.None, err
-	}
-	if !s.Exists() {
-		return resp.None, errNoSuchKey
-	}
-	s.SetOnce(uint64(seconds), uint64(most))
-	return resp.OK(), nil
-}
-
 // newerOption reads an option of XADD or XTRIM that Redis 7.0 does not have. It returns how many arguments the option has, or 0 for another
 // one.
 func (o *streamAdding) newerOption(a args, i int, adds bool) (n int, err error) {
@@ -300,18 +277,19 @@ func (o *streamAdding) newerOption(a args, i int, adds bool) (n int, err error) 
 	more := len(a) - 1 - i
 	switch {
 	case adds && a.Is(i, "IDMPAUTO") && more > 0:
-		o.producer, n = a[i+1], 2
+		if o.producer, n = a[i+1], 2; len(o.producer) == 0 {
+			err = errAutoProducer
+		}
 	case adds && a.Is(i, "IDMP") && more > 1:
-		o.producer, o.sent, n = a[i+1], a[i+2], 3
-		if len(o.sent) == 0 {
+		if o.producer, o.sent, n = a[i+1], a[i+2], 3; len(o.producer) == 0 {
 			err = errProducer
+		} else if len(o.sent) == 0 {
+			err = errSent
 		}
 	default:
 		return 0, nil
 	}
-	if o.newer = true; len(o.producer) == 0 {
-		err = errProducer
-	}
+	o.newer = true
 	return n, err
 }
 
@@ -396,23 +374,4 @@ func (s *Spec) Claims(argv [][]byte) bool {
 	}
 	r, err := args(argv).streamReading(true)
 	return err == nil && r.claims
-}
-
-// onceInfo returns what XINFO STREAM shows of a stream whose producers can send entries again, or nothing for other streams.
-func onceInfo(s *keyspace.StreamContent) (list []resp.Value) {
-	o, ok := s.Once()
-	if !ok {
-		return nil
-	}
-	producers, ids := s.OnceCounts()
-	for _, f := range [...]struct {
-		name  string
-		value uint64
-	}{
-		{"idmp-duration", o.Seconds}, {"idmp-maxsize", o.Most}, {"pids-tracked", uint64(producers)}, {"iids-tracked", uint64(ids)},
-		{"iids-added", o.Added}, {"iids-duplicates", o.Duplicates},
-	} {
-		list = append(list, resp.BulkString(f.name), resp.Int(int64(f.value)))
-	}
-	return list
 }

@@ -21,8 +21,8 @@ func typeDirectives() []Directive {
 			Summary: "Largest member of a sorted set for which OBJECT ENCODING says listpack."},
 		{Name: "hll-sparse-max-bytes", Kind: Memory, Max: math.MaxInt64, Default: "3000", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Size up to which a HyperLogLog is kept sparse."},
-		{Name: "stream-node-max-bytes", Kind: Memory, Max: math.MaxInt64, Default: "4096", Scope: Cluster, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "Streams are kept in trees, whatever the size of their entries."},
+		{Name: "stream-node-max-bytes", Kind: Memory, Max: math.MaxInt64, Default: "4096", Scope: Cluster, Mutable: true, Meaning: Active,
+			Summary: "Bytes of entries that XADD and XTRIM with ~ remove together, even if they are fewer than stream-node-max-entries; 0 is no limit."},
 		{Name: "stream-node-max-entries", Kind: Integer, Max: math.MaxInt64, Default: "100", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Entries of a stream that XADD and XTRIM with ~ remove together."},
 	}

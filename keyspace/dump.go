@@ -36,6 +36,9 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 		limits.Expanded, limits.Items = min(dumpBytesMax, left), left/dumpItemBytes
 	}
 	v, err := rdb.DecodeWithin(limits, payload)
+	if rdb.IsNewerStream(payload) && !tx.Since(SemanticsOfRedis8) && (err == nil || errors.Is(err, rdb.ErrLimit)) {
+		err = rdb.ErrCorrupt
+	}
 	switch {
 	case errors.Is(err, rdb.ErrLimit) && tx.Since(SemanticsOfBounds) && left < dumpBytesMax:
 		return Dumped{}, ErrTooMuch

@@ -17,14 +17,14 @@ const (
 // Limits of the compact forms, set by the directives *-max-listpack-*. The hint that is stored depends on them, so they are the same on every
 // replica.
 type compactLimits struct {
-	hashEntries, hashValue int64
-	zsetEntries, zsetValue int64
-	setInts                int64
-	streamEntries          int64
+	hashEntries, hashValue     int64
+	zsetEntries, zsetValue     int64
+	setInts                    int64
+	streamEntries, streamBytes int64
 }
 
 func defaultLimits() compactLimits {
-	return compactLimits{hashEntries: 512, hashValue: 64, zsetEntries: 128, zsetValue: 64, setInts: 512, streamEntries: 100}
+	return compactLimits{hashEntries: 512, hashValue: 64, zsetEntries: 128, zsetValue: 64, setInts: 512, streamEntries: 100, streamBytes: 4096}
 }
 
 // use applies a directive.
@@ -32,7 +32,7 @@ func (l *compactLimits) use(name, value string) {
 	into := map[string]*int64{
 		"hash-max-listpack-entries": &l.hashEntries, "hash-max-listpack-value": &l.hashValue,
 		"zset-max-listpack-entries": &l.zsetEntries, "zset-max-listpack-value": &l.zsetValue,
-		"set-max-intset-entries": &l.setInts, "stream-node-max-entries": &l.streamEntries,
+		"set-max-intset-entries": &l.setInts, "stream-node-max-entries": &l.streamEntries, "stream-node-max-bytes": &l.streamBytes,
 	}[name]
 	if n, err := strconv.ParseInt(value, 10, 64); err == nil && into != nil {
 		*into = n

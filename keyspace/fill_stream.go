@@ -33,6 +33,11 @@ func (s *streamFiller) fill(d *rdb.StreamValue) error {
 			return err
 		}
 	}
+	for e := range onceSides(d.Once) {
+		if err := s.f.AddSide(&e); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -93,8 +98,11 @@ func (s *streamFiller) group(g *rdb.Group) error {
 	}
 	prefix := appendSized(nil, g.Name)
 	for _, m := range g.Consumers {
+		if holdsReleased(&m) {
+			continue
+		}
 		s.name = append(append(s.name[:0], prefix...), m.Name...)
-		if err := s.side(sideConsumer, s.name, binary.AppendVarint(binary.AppendVarint(nil, m.Seen), m.Active)); err != nil {
+		if err := s.side(sideConsumer, s.name, binary.AppendVarint(binary.AppendVarint(nil, m.Seen), max(m.Active, 0))); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,9 @@ package keyspace
 // Follow marks the request as one from the followed server: no key and no field expires in it.
 func (tx *Tx) Follow() { tx.passed, tx.overdue, tx.readOnly = 0, false, false }
 
+// follows reports whether Follow was called.
+func (tx *Tx) follows() bool { return tx.passed == 0 }
+
 // Passed reports whether a deadline has passed.
 func (tx *Tx) Passed(deadline int64) bool { return deadline <= tx.passed }
 

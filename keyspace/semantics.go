@@ -41,6 +41,10 @@ const (
 
 	// SemanticsOfScriptCosts counts all work and memory of scripts, limits what they cost to compile, and gives them the table server.
 	SemanticsOfScriptCosts
+
+	// SemanticsOfRedis8 makes the newer commands on streams do what redis-server 8 does. It has XIDMPRECORD, RESTORE of streams of Redis 8.6
+	// and 8.8, trimming with ~ by the size of entries, and users that are limited to some databases.
+	SemanticsOfRedis8
 	semanticsEnd
 )
 

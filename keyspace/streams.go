@@ -277,7 +277,7 @@ func (s *Stream) Trim(t *Trimming) int {
 		return 0
 	}
 	if t.Refs != RefsStay && c.GroupCount() > 0 {
-		return s.trimRefs(t.Refs, int(n))
+		return s.trimRefs(t, int(n))
 	}
 	s.trimFront(int(n))
 	return int(n)
@@ -295,7 +295,8 @@ func (s *Stream) trimFront(n int) {
 	s.noteRemoved(&h, n)
 }
 
-// wholeNodes returns how many of the n oldest entries are in whole nodes. A node begins at every hundredth entry ever added.
+// wholeNodes returns how many of the n oldest entries are in whole nodes. A node begins at every hundredth entry ever added, and behind
+// stream-node-max-bytes. With DELREF and ACKED, Redis trims inside a node too.
 func (s *Stream) wholeNodes(t *Trimming, n, all int64, removed uint64) int64 {
 	node, limit := s.tx.space.limits.streamNode(), t.Limit
 	if limit == TrimUsual {
@@ -307,7 +308,36 @@ func (s *Stream) wholeNodes(t *Trimming, n, all int64, removed uint64) int64 {
 	if n == all {
 		return n // the last node goes too, however few entries it has
 	}
-	return n - int64((removed+uint64(n))%uint64(node))
+	whole := n - int64((removed+uint64(n))%uint64(node))
+	switch {
+	case !s.tx.Since(SemanticsOfRedis8):
+		return whole
+	case t.Refs != RefsStay:
+		return n
+	}
+	return s.fullNodes(max(whole, 0), n)
+}
+
+// nodeEntryBytes is about how much more an entry takes in a node of Redis than here.
+const nodeEntryBytes = 10
+
+// fullNodes divides the entries from one rank on into nodes by their size, and returns where the last node begins, up to another rank.
+func (s *Stream) fullNodes(from, to int64) (begins int64) {
+	most := s.tx.space.limits.streamBytes
+	if most <= 0 || from == to {
+		return from
+	}
+	begins = from
+	rank, size := from, int64(0)
+	s.now().Ascend(int(from), func(e *mvcc.Element) bool {
+		entry := max(int64(len(e.Value)), int64(e.Cold)) + nodeEntryBytes
+		if size += entry; size >= most {
+			begins, size = rank, entry
+		}
+		rank++
+		return rank <= to
+	})
+	return begins
 }
 
 // StreamFacts are what XSETID sets. Nil leaves a field as it is.

@@ -1,8 +1,12 @@
 package keyspace
 
 import (
+	"encoding/binary"
+	"iter"
+	"math"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
@@ -50,6 +54,12 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 		g := &d.Groups[i]
 		s.PutGroup(&StreamGroup{Name: g.Name, Last: StreamID(g.Last), Read: g.Read})
 		for _, m := range g.Consumers {
+			if s.tx.Since(SemanticsOfRedis8) {
+				if holdsReleased(&m) {
+					continue
+				}
+				m.Active = max(m.Active, 0) // Redis writes -1 for never
+			}
 			s.PutConsumer(g.Name, &StreamConsumer{Name: m.Name, Seen: m.Seen, Active: m.Active})
 		}
 		e := s.EditPending(g.Name)
@@ -57,5 +67,39 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 			e.Put(StreamPending{ID: StreamID(p.ID), Consumer: g.Consumers[p.Consumer].Name, Delivered: p.Delivered, Deliveries: p.Deliveries})
 		}
 		e.Flush()
+	}
+	for e := range onceSides(d.Once) {
+		s.putSide(e.Major, e.Name, e.Value)
+	}
+}
+
+// holdsReleased reports whether a consumer of a dump is only there to hold the entries that XNACK has released.
+func holdsReleased(m *rdb.Consumer) bool { return len(m.Name) == 0 && m.Seen == 0 }
+
+// onceSides returns the elements that hold what a dump remembers of producers. As in Redis, an id is as old as its entry.
+func onceSides(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
+	return func(yield func(mvcc.Element) bool) {
+		if d == nil {
+			return
+		}
+		o := StreamOnce{d.Seconds, d.Most, d.Added, d.Duplicates}
+		if !yield(mvcc.Element{Major: sideOnce, Value: o.append(nil)}) {
+			return
+		}
+		for _, p := range d.Producers {
+			prefix, seen := slices.Clip(appendSized(nil, p.Name)), map[StreamID]bool{}
+			for _, sent := range p.Sent {
+				entry := StreamID(sent.Entry)
+				if seen[entry] { // sideOrder has room for one id of an entry
+					continue
+				}
+				seen[entry] = true
+				value := binary.AppendVarint(appendID(nil, entry), int64(min(entry.Millis, math.MaxInt64)))
+				if !yield(mvcc.Element{Major: sideSent, Name: append(prefix, sent.Name...), Value: value}) ||
+					!yield(mvcc.Element{Major: sideOrder, Name: appendRunName(prefix, entry), Value: sent.Name}) {
+					return
+				}
+			}
+		}
 	}
 }

@@ -57,6 +57,16 @@ func (c *StreamContent) Lag(g *StreamGroup) int {
 	return c.Len() - c.rank(next)
 }
 
+// ShownLag is Lag as XINFO shows it. Redis trusts ENTRIESREAD, so a number that is too high lowers the lag, even below zero.
+func (c *StreamContent) ShownLag(g *StreamGroup) int64 {
+	lag, deleted := int64(c.Lag(g)), c.Deleted()
+	counted := g.Read != noRead && c.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.Last) < 0)
+	if counted && c.view.Since(SemanticsOfRedis8) {
+		return min(lag, int64(c.Added())-g.Read)
+	}
+	return lag
+}
+
 // Consumers returns the consumers of a group, by name.
 func (c *StreamContent) Consumers(group []byte) (list []StreamConsumer) {
 	c.sides(sideConsumer, appendSized(nil, group), nil, func(name []byte, e *mvcc.Element) bool {

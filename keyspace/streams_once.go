@@ -3,8 +3,10 @@ package keyspace
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"math/bits"
 
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/zeebo/xxh3"
 )
 
 // A producer that does not know whether its XADD has happened sends it again, with the same id of its own. The stream remembers those ids
@@ -38,23 +40,31 @@ func (c *StreamContent) Once() (o StreamOnce, ok bool) {
 	return StreamOnce{r.number(), r.number(), r.number(), r.number()}, true
 }
 
-func (s *Stream) putOnce(o *StreamOnce) {
-	s.room = s.room[:0]
+func (o *StreamOnce) append(dst []byte) []byte {
 	for _, n := range [...]uint64{o.Seconds, o.Most, o.Added, o.Duplicates} {
-		s.room = binary.AppendUvarint(s.room, n)
+		dst = binary.AppendUvarint(dst, n)
 	}
+	return dst
+}
+
+func (s *Stream) putOnce(o *StreamOnce) {
+	s.room = o.append(s.room[:0])
 	s.putSide(sideOnce, nil, s.room)
 }
 
-// SetOnce changes the settings, and forgets all ids. A setting of 0 stays as it is.
+// SetOnce changes the settings, and forgets all ids if they are new. A setting of 0 stays as it is.
 func (s *Stream) SetOnce(seconds, most uint64) {
 	c := s.Content()
-	o, _ := c.Once()
+	o, had := c.Once()
+	was := o
 	if seconds > 0 {
 		o.Seconds = seconds
 	}
 	if most > 0 {
 		o.Most = most
+	}
+	if had && o == was && s.tx.Since(SemanticsOfRedis8) {
+		return
 	}
 	for _, major := range [...]uint64{sideSent, sideOrder} {
 		s.dropSides(major, nil)
@@ -63,7 +73,31 @@ func (s *Stream) SetOnce(seconds, most uint64) {
 }
 
 // ContentID returns an id made from an entry's content, for producers that give none. Equal fields and values have equal ids.
-func ContentID(pairs [][]byte) []byte {
+func (s *Stream) ContentID(producer []byte, pairs [][]byte) []byte {
+	first := firstContentID(pairs)
+	if _, remembered := s.Remembered(producer, first); remembered || !s.tx.Since(SemanticsOfRedis8) {
+		return first
+	}
+	return redisContentID(pairs)
+}
+
+// redisContentID is the id that Redis makes, so ids from its dumps are found. The order of the fields does not matter: it adds up their hashes.
+func redisContentID(pairs [][]byte) []byte {
+	var sum, xor xxh3.Uint128
+	var text []byte
+	for i := 0; i < len(pairs); i += 2 {
+		text = binary.LittleEndian.AppendUint64(append(text[:0], pairs[i]...), uint64(len(pairs[i])))
+		text = append(text, pairs[i+1]...)
+		h := xxh3.Hash128(text)
+		sum = xxh3.Uint128{Hi: sum.Hi + h.Hi, Lo: sum.Lo + h.Lo}
+		xor = xxh3.Uint128{Hi: xor.Hi ^ h.Hi, Lo: xor.Lo ^ h.Lo}
+	}
+	id := binary.LittleEndian.AppendUint64(nil, sum.Lo^bits.RotateLeft64(xor.Hi, 1))
+	return binary.LittleEndian.AppendUint64(id, sum.Hi^bits.RotateLeft64(xor.Lo, 1))
+}
+
+// firstContentID is the id before SemanticsOfRedis8. A stream may still remember such ids afterwards.
+func firstContentID(pairs [][]byte) []byte {
 	h := sha256.New()
 	var size [binary.MaxVarintLen64]byte
 	for _, b := range pairs {
@@ -73,8 +107,8 @@ func ContentID(pairs [][]byte) []byte {
 	return h.Sum(nil)[:16]
 }
 
-// Sent returns the entry that a producer has added under an id, and counts the duplicate. It returns false if no such id is remembered.
-func (s *Stream) Sent(producer, id []byte) (entry StreamID, ok bool) {
+// Remembered returns the entry that a producer has added under an id. It returns false if no such id is remembered.
+func (s *Stream) Remembered(producer, id []byte) (entry StreamID, ok bool) {
 	if !s.live {
 		return entry, false
 	}
@@ -86,7 +120,21 @@ func (s *Stream) Sent(producer, id []byte) (entry StreamID, ok bool) {
 	o, _ := c.Once()
 	r := sideReader{e.Value}
 	entry = r.id()
-	if s.forgotten(&o, r.signed()) {
+	return entry, !s.forgotten(&o, r.signed())
+}
+
+// Sent is Remembered for an XADD, and counts the duplicate. given is the id that the XADD names for its entry, or zero.
+//
+// The log of a Redis server names the id of each entry that it has added, and is read here much faster than it was written. So the ids tell how much
+// time has passed between two entries, and an entry of a followed server is never a duplicate.
+func (s *Stream) Sent(producer, id []byte, given StreamID) (entry StreamID, ok bool) {
+	if entry, ok = s.Remembered(producer, id); !ok {
+		return entry, false
+	}
+	c := s.Content()
+	o, _ := c.Once()
+	late := given.Millis > entry.Millis && given.Millis-entry.Millis >= o.Seconds*1000
+	if (late || s.tx.follows()) && s.tx.Since(SemanticsOfRedis8) {
 		return entry, false
 	}
 	o.Duplicates++
@@ -108,6 +156,10 @@ func (s *Stream) Remember(producer, id []byte, entry StreamID) {
 	if e, had := c.c.Side.Find(sideSent, name); had { // the id was too old, but not removed yet
 		r := sideReader{e.Value}
 		s.dropSide(sideOrder, appendRunName(prefix[:len(prefix):len(prefix)], r.id()))
+	}
+	c = s.Content()
+	if e, had := c.c.Side.Find(sideOrder, appendRunName(prefix[:len(prefix):len(prefix)], entry)); had && s.tx.Since(SemanticsOfRedis8) {
+		s.dropSide(sideSent, append(prefix[:len(prefix):len(prefix)], e.Value...)) // an entry has one id for each producer
 	}
 	s.putSide(sideSent, name, binary.AppendVarint(appendID(nil, entry), s.tx.now))
 	s.putSide(sideOrder, appendRunName(prefix[:len(prefix):len(prefix)], entry), id)

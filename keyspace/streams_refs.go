@@ -81,10 +81,20 @@ func (c *StreamContent) pendingUpTo(last StreamID) (ids []StreamID) {
 }
 
 // trimRefs deletes those of the n oldest entries that refs allows to delete, and with RefsGo their pending ids. It returns how many entries
-// it deleted.
-func (s *Stream) trimRefs(refs Refs, n int) int {
-	c := s.Content()
+// it deleted. With MAXLEN, a later entry goes in place of each one that has to stay.
+func (s *Stream) trimRefs(t *Trimming, n int) int {
+	c, refs := s.Content(), t.Refs
 	if refs == RefsKeep {
+		if !t.ByID && s.tx.Since(SemanticsOfRedis8) {
+			for _, id := range c.pendingUpTo(c.readByAll()) {
+				if c.rank(id) >= n {
+					break
+				}
+				if c.Has(id) {
+					n = min(n+1, c.Len())
+				}
+			}
+		}
 		if next, ok := c.readByAll().Next(); ok {
 			n = min(n, c.rank(next))
 		}

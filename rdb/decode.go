@@ -91,9 +91,11 @@ func readValue(s *source, k kind) (v *Value, err error) {
 	case kindHashTTL, kindHashTTLDraft, kindHashPackTTL, kindHashPackDraft:
 		v.Type = Hash
 		v.Hash, err = readHashTTL(s, k)
-	case kindStream, kindStream2, kindStream3:
+	case kindStream, kindStream2, kindStream3, kindStream4, kindStream5:
 		v.Type = Stream
 		v.Stream, err = readStream(s, k)
+	case kindArray:
+		err = corrupt("it is an array of Redis 8.8, a type that does not exist here")
 	case kindModule, kindModule2:
 		err = ErrModule
 	default:

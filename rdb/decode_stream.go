@@ -67,6 +67,11 @@ func readStream(s *source, k kind) (*StreamValue, error) {
 		}
 		out.Groups = append(out.Groups, g)
 	}
+	if k >= kindStream4 {
+		if out.Once, err = readOnce(s); err != nil {
+			return nil, err
+		}
+	}
 	slices.SortFunc(out.Groups, func(a, b Group) int { return bytes.Compare(a.Name, b.Name) })
 	return out, distinct(len(out.Groups), func(i int) []byte { return out.Groups[i].Name })
 }
@@ -309,7 +314,7 @@ func readConsumers(s *source, k kind, g *Group) error {
 			return err
 		}
 		c.Seen, c.Active = int64(seen), int64(seen)
-		if k == kindStream3 {
+		if k >= kindStream3 {
 			active, err := s.fixed()
 			if err != nil {
 				return err
@@ -321,6 +326,11 @@ func readConsumers(s *source, k kind, g *Group) error {
 		}
 		g.Consumers = append(g.Consumers, c)
 	}
+	if k >= kindStream5 {
+		if err := readReleased(s, g); err != nil {
+			return err
+		}
+	}
 	for _, p := range g.Pending {
 		if p.Consumer < 0 {
 			return corrupt("a pending entry belongs to no consumer")
@@ -328,6 +338,15 @@ func readConsumers(s *source, k kind, g *Group) error {
 	}
 	sortConsumers(g)
 	return distinct(len(g.Consumers), func(i int) []byte { return g.Consumers[i].Name })
+}
+
+// readReleased reads the pending IDs that have no consumer, and gives them to one with an empty name.
+func readReleased(s *source, g *Group) error {
+	at := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
+	if at < 0 && slices.ContainsFunc(g.Pending, func(p Pending) bool { return p.Consumer < 0 }) {
+		at, g.Consumers = len(g.Consumers), append(g.Consumers, Consumer{})
+	}
+	return readOwned(s, g, at)
 }
 
 // readOwned reads the IDs that are pending for a consumer.

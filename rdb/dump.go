@@ -39,6 +39,7 @@ const footerBytes = 2 + 8
 func AppendDump(dst []byte, v *Value) []byte { return appendDump(dst, v, encoder{}) }
 
 // AppendPlainDump is AppendDump without compression, for a payload that is read again soon: compression takes many times as long as the rest.
+// A stream that has a StreamOnce is written as Redis 8.6 does.
 func AppendPlainDump(dst []byte, v *Value) []byte { return appendDump(dst, v, encoder{plain: true}) }
 
 func appendDump(dst []byte, v *Value, e encoder) []byte {
@@ -48,6 +49,8 @@ func appendDump(dst []byte, v *Value, e encoder) []byte {
 	version := uint16(Version)
 	if kindOf(v) == kindHashTTL {
 		version = VersionFields
+	} else if e.keepsOnce(v.Stream) {
+		e.dst[start], version = byte(kindStream4), versionOnce
 	}
 	dst = binary.LittleEndian.AppendUint16(e.dst, version)
 	return binary.LittleEndian.AppendUint64(dst, checksum(0, dst[start:]))

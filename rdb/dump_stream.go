@@ -46,7 +46,10 @@ func (e *encoder) stream(s *StreamValue) {
 	e.length(s.Added)
 	e.length(uint64(len(s.Groups)))
 	for i := range s.Groups {
-		e.group(&s.Groups[i])
+		e.group(&s.Groups[i], e.keepsOnce(s))
+	}
+	if e.keepsOnce(s) {
+		e.once(s.Once)
 	}
 }
 
@@ -55,7 +58,7 @@ func (e *encoder) id(id StreamID) {
 	e.dst = binary.BigEndian.AppendUint64(e.dst, id.Seq)
 }
 
-func (e *encoder) group(g *Group) {
+func (e *encoder) group(g *Group, withActive bool) {
 	e.string(g.Name)
 	e.length(g.Last.Millis)
 	e.length(g.Last.Seq)
@@ -72,6 +75,9 @@ func (e *encoder) group(g *Group) {
 	for i, c := range g.Consumers {
 		e.string(c.Name)
 		e.fixed(uint64(c.Seen))
+		if withActive {
+			e.fixed(uint64(c.Active))
+		}
 		e.length(uint64(len(of[i])))
 		for _, id := range of[i] {
 			e.id(id)

@@ -23,6 +23,7 @@ const versionChecksum = 5
 const (
 	opEnterprise   kind = 107 // of Redis Enterprise: a number that means nothing elsewhere
 	opEnterprise2  kind = 121 // the same
+	opVendor       kind = 243 // Redis 8.6: what modules note about the next key. Valkey 9: slots that the node is importing
 	opSlot         kind = 244 // a slot of a cluster: its number, keys, and keys with a deadline
 	opFunction     kind = 245 // a library of functions
 	opFunctionOld  kind = 246 // the same, of candidates of 7.0
@@ -119,6 +120,10 @@ func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
 			}
 		case opSlot, opModule, opIdle, opFreq, opSize, opEnterprise, opEnterprise2:
 			if err := passOver(s, kind(k)); err != nil {
+				return err
+			}
+		case opVendor:
+			if err := passOverVendor(s, version); err != nil {
 				return err
 			}
 		default:
@@ -267,6 +272,28 @@ func passOver(s *source, k kind) error {
 		return passOverModule(s)
 	}
 	return nil
+}
+
+// passOverVendor reads and drops the part opVendor. Valkey writes a name and ranges of slots. Redis writes notes: each is four bytes that name its
+// class, and data of a module.
+func passOverVendor(s *source, version int) error {
+	if version < versionOnce {
+		return corrupt("no value is of the kind %d", opVendor)
+	}
+	if s.valkey {
+		if _, err := s.string(); err != nil {
+			return err
+		}
+	}
+	n, err := s.length()
+	for ; n > 0 && err == nil; n-- {
+		if s.valkey {
+			err = s.lengths(new(uint64), new(uint64))
+		} else if _, err = s.few(4); err == nil {
+			err = passOverModule(s)
+		}
+	}
+	return err
 }
 
 // Data of a module is a sequence of these codes, each followed by a value of its type.

@@ -3,7 +3,7 @@
 //	payload = type byte, value, version (2 bytes), CRC-64 of all that (8 bytes)
 //	file    = "REDIS0010", then keys (type byte, name, value), each behind its expiry if it has one, 0xFF, CRC-64
 //
-// It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release to 8.4, also in dumps of later releases: the
+// It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release to 8.8, except for arrays, also in dumps of later releases: the
 // number of an encoding never changes its meaning, and an unknown one is an error. It checks everything that it reads, as Redis does under
 // sanitize-dump-payload. So callers can rely on the result of Decode, and the memory that it allocates is proportional to the payload.
 package rdb
@@ -13,9 +13,12 @@ import "errors"
 // Versions of the format.
 const (
 	Version       = 10 // written by default: Redis 7.0
-	VersionFields = 12 // written if fields have deadlines, and the last one that is read in files: Redis 7.4 to 8.4
+	VersionFields = 12 // written if fields have deadlines: Redis 7.4 to 8.4
 	VersionMax    = 80 // the last one that is read in dumps: Valkey 9. All below are Redis'
 )
+
+// versionOnce is the format of Redis 8.6, whose streams have a StreamOnce.
+const versionOnce = 13
 
 // Errors of reading. They are returned wrapped, with the details.
 var (
@@ -81,8 +84,30 @@ type StreamValue struct {
 	Last       StreamID
 	First      StreamID // of Entries
 	MaxDeleted StreamID
-	Added      uint64  // entries ever added
-	Groups     []Group // by name
+	Added      uint64      // entries ever added
+	Groups     []Group     // by name
+	Once       *StreamOnce // nil if IDMP was never used or configured. Only AppendPlainDump writes it
+}
+
+// StreamOnce is what a stream remembers so that XADD with IDMP adds an entry only once. Redis has had it since 8.6.
+type StreamOnce struct {
+	Seconds    uint64 // how long an ID is remembered
+	Most       uint64 // IDs that are remembered for one producer
+	Added      uint64 // entries that were added with an ID
+	Duplicates uint64 // entries that were sent again
+	Producers  []Producer
+}
+
+// Producer is a program that adds entries under IDs of its own.
+type Producer struct {
+	Name []byte
+	Sent []Sent // oldest first
+}
+
+// Sent is a producer's own ID of an entry.
+type Sent struct {
+	Name  []byte
+	Entry StreamID
 }
 
 // Entry is one entry of a stream.
@@ -107,7 +132,8 @@ type Consumer struct {
 	Active int64 // Unix milliseconds; Redis 7.0 does not write it, and Seen is read in its place
 }
 
-// Pending is an entry that was delivered and is not yet acknowledged.
+// Pending is an entry that was delivered and is not yet acknowledged. An entry that XNACK has released belongs to a consumer with an empty
+// name, and Delivered is 0.
 type Pending struct {
 	ID         StreamID
 	Consumer   int   // index in Group.Consumers
@@ -145,6 +171,9 @@ const (
 	kindHashPackDraft kind = 23 // of candidates of 7.4: without the least deadline in front
 	kindHashTTL       kind = 24 // 12: with deadlines
 	kindHashPackTTL   kind = 25 // 12: a listpack with deadlines
+	kindStream4       kind = 26 // 13: with a StreamOnce
+	kindStream5       kind = 27 // 14: with entries that XNACK has released
+	kindArray         kind = 28 // 14: a type that is not read
 )
 
 // kindHashValkey is a hash with deadlines in a dump of Valkey, where kinds are those of Redis up to kindStream3.

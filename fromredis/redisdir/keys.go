@@ -205,9 +205,17 @@ func sizeOf(v *rdb.Value) (n int) {
 }
 
 func sizeOfStream(s *rdb.StreamValue) (n int) {
-	const head = 40 // of an entry, a group, a consumer or a pending entry
+	const head = 40 // of each part, beside its texts
 	for _, e := range s.Entries {
 		n += head + int(Size(e.Pairs))
+	}
+	if s.Once != nil {
+		for _, p := range s.Once.Producers {
+			n += head + len(p.Name)
+			for _, sent := range p.Sent {
+				n += head + len(sent.Name)
+			}
+		}
 	}
 	for _, g := range s.Groups {
 		n += head*(1+len(g.Pending)) + len(g.Name)

@@ -15,6 +15,7 @@ import (
 //	CLUSTER SETSLOT, CLUSTER SYNCSLOTS  dropped: they change who owns a slot, and no key
 //	RESTORE-ASKING                      RESTORE
 //	XADD, XTRIM with = and LIMIT        without LIMIT: the server has replaced ~ by the exact result, and left LIMIT standing
+//	XADD with IDMP and the id *         dropped: it was a duplicate, since an entry that is added is logged with its id
 //	FUNCTION LOAD engine name ... code  the form of the candidates of Redis 7.0: engine and name move into the code
 //
 // TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they stay as they are, and the receiver refuses them.
@@ -53,7 +54,7 @@ func Translate(name string, args [][]byte) [][]byte {
 	case "RESTORE-ASKING":
 		args[0] = []byte("RESTORE")
 	case "XADD", "XTRIM":
-		return withoutLimit(args)
+		return translateStream(args)
 	case "FUNCTION":
 		if len(args) >= 5 && is(args, 1, "LOAD") && is(args, 2, "LUA") {
 			return loadFunction(fmt.Appendf(nil, "#!lua name=%s\n%s", args[3], args[len(args)-1]))
@@ -70,8 +71,9 @@ func loadFunction(code []byte) [][]byte {
 	return [][]byte{[]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), code}
 }
 
-// withoutLimit removes LIMIT from the options of XADD or XTRIM. They end at the id; behind it LIMIT may be the name of a field.
-func withoutLimit(args [][]byte) [][]byte {
+// translateStream is Translate for XADD and XTRIM. Their options end at the id; behind it LIMIT may be the name of a field.
+func translateStream(args [][]byte) [][]byte {
+	once := false
 	for i := 2; i+1 < len(args); {
 		switch {
 		case is(args, i, "LIMIT"):
@@ -79,9 +81,11 @@ func withoutLimit(args [][]byte) [][]byte {
 		case is(args, i, "NOMKSTREAM"), is(args, i, "KEEPREF"), is(args, i, "DELREF"), is(args, i, "ACKED"):
 			i++
 		case is(args, i, "IDMPAUTO"):
-			i += 2
+			i, once = i+2, true
 		case is(args, i, "IDMP"):
-			i += 3
+			i, once = i+3, true
+		case once && is(args, i, "*"):
+			return nil
 		case is(args, i, "MAXLEN"), is(args, i, "MINID"):
 			if is(args, i+1, "=") || is(args, i+1, "~") {
 				i++
