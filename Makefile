@@ -64,9 +64,11 @@ extremes:
 	go test ./test/extremes -count=1 -timeout 0 -v -args -long -duration $(DURATION) -seed $(SEED) $(ARGS)
 
 # Random commands here and on redis-server, with the same replies. ARGS="-seed 7 -families lists,sets"
+# AGAINST names the program: a redis-server of 7.0, 8.6 or 8.8, or a valkey-server of 9.1. Its version chooses the commands and the known differences.
 COMMANDS ?= 1000000
+AGAINST ?= redis-server
 differential:
-	go test ./test/differential -count=1 -timeout 2h -v -run TestDifferential -args -commands $(COMMANDS) -server "$(SERVER)" $(ARGS)
+	go test ./test/differential -count=1 -timeout 2h -v -run TestDifferential -args -commands $(COMMANDS) -against "$(AGAINST)" -server "$(SERVER)" $(ARGS)
 
 # Beside redis-server with an fsync before every acknowledgement; ARGS="-runs 3 -tests SET", ARGS="-tests writes,lrange,hot".
 bench:

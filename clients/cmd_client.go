@@ -158,6 +158,9 @@ func clientPause(s *Session, args [][]byte) resp.Value {
 		return resp.Error("ERR timeout is negative")
 	case millis == 0:
 		return resp.OK()
+	case s.IsSentinel():
+		// Valkey's Sentinel pauses writes for a FAILOVER, and may hear of the new leader before it has ended the pause. A FAILOVER here needs none.
+		return resp.OK()
 	}
 	svc := s.svc
 	span := time.Duration(min(millis, math.MaxInt64/2/int64(time.Millisecond))) * time.Millisecond

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
@@ -57,10 +58,10 @@ func clientKill(s *Session, args [][]byte) resp.Value {
 
 var noSuchClient = resp.Error("ERR No such client")
 
-// kill closes the sessions that match f, and returns their number. s itself closes after its reply. If s has sent REPLICAOF, a filter by TYPE
+// kill closes the sessions that match f, and returns their number. s itself closes after its reply. If s is a Sentinel or has sent REPLICAOF, a filter by TYPE
 // closes no client: Sentinel sends both to make clients look for a master that takes writes, and here every node takes writes.
 func (s *Session) kill(f *killFilter) (killed int) {
-	if s.reconfigures && f.kind != 0 {
+	if (s.reconfigures || s.IsSentinel()) && f.kind != 0 {
 		return 0
 	}
 	for _, other := range s.svc.clients.all() {
@@ -136,3 +137,9 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, fault resp.Value) {
 
 // Reconfigures notes that the client has sent REPLICAOF, as Sentinel does. Its CLIENT KILL TYPE closes nobody from then on.
 func (s *Session) Reconfigures() { s.reconfigures = true }
+
+// IsSentinel reports whether the client has the name that a Sentinel gives its connection for commands: "sentinel-1a2b3c4d-cmd".
+func (s *Session) IsSentinel() bool {
+	name := loaded(s.info.name.Load(), "")
+	return strings.HasPrefix(name, "sentinel-") && strings.HasSuffix(name, "-cmd")
+}

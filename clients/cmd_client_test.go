@@ -152,7 +152,7 @@ func TestInfo(t *testing.T) {
 	c.Want("GET c", "\"3\"")
 	c.Say("GET a b")
 	c.Say("NOSUCH")
-	c.Contains("INFO", "# Server\r\nredis_version:7.0.15", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\n", "# Raft\r\nnode_id:", "# Revisions\r\nrevision_current:2\r\n")
+	c.Contains("INFO", "# Server\r\nredis_version:7.2.4", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\n", "# Raft\r\nnode_id:", "# Revisions\r\nrevision_current:2\r\n")
 	if strings.Contains(c.Say("INFO"), "cmdstat_") {
 		t.Error("INFO shows commandstats without being asked")
 	}

@@ -265,7 +265,7 @@ func migrateFault(err error) resp.Value {
 	if errors.As(err, &op) && op.Op != "read" {
 		doing = "writing"
 	}
-	return resp.Error("IOERR error or timeout " + doing + " to target instance: " + words.OneLine(err.Error()))
+	return resp.Error("IOERR error or timeout " + doing + " to target instance")
 }
 
 // deleteUnchanged deletes the keys that have not changed since their guards were made, each in a request of its own. It returns the number of keys that have changed.

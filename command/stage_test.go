@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"encoding/hex"
 	"fmt"
 	"strconv"
 	"strings"
@@ -56,6 +57,11 @@ func (s *stage) multi(lines ...string) []string {
 	for _, line := range lines {
 		var args [][]byte
 		for _, word := range strings.Fields(line) {
+			if digits, ok := strings.CutPrefix(word, "hex:"); ok { // for any bytes
+				b, _ := hex.DecodeString(digits)
+				args = append(args, b)
+				continue
+			}
 			args = append(args, []byte(strings.Trim(word, `"`)))
 		}
 		out = append(out, flat(s.run(tx, args)))

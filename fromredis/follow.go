@@ -55,6 +55,7 @@ func (n *Intake) Follows() bool { return n.machine.Follows() || n.first.Load() !
 // same goroutine. It starts its own goroutines through run. They stop when ended is closed.
 func (n *Intake) Turn(leads bool, run func(func()), ended <-chan struct{}) {
 	now := n.machine.Followed()
+	n.seen.Run = now.Run // each attempt to connect is a new run, and no progress
 	if now != n.seen {
 		n.seen = now
 		n.movedAt.Store(n.Clock.Mono())

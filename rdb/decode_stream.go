@@ -230,7 +230,7 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 		var name, value []byte
 		if same {
 			name = r.fields[i]
-			err = r.room.spend(uint64(len(name))) // shared here, but whoever encodes the entry may repeat it
+			err = r.room.spend(uint64(len(name))) // shared here, but an encoder may repeat it
 		} else {
 			name, err = r.text()
 		}

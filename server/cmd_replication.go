@@ -187,9 +187,9 @@ func infoReplication(srv *Server, w *infoWriter) {
 		w.field("master_sync_in_progress", boolNumber(srv.machine.Space() == nil))
 		w.field("slave_read_repl_offset", srv.replica.Applied())
 		w.field("slave_repl_offset", srv.replica.Applied())
-		w.field("slave_priority", 100)
+		w.field("slave_priority", srv.conf.Int("replica-priority"))
 		w.field("slave_read_only", 0)
-		w.field("replica_announced", 1)
+		w.field("replica_announced", boolNumber(srv.conf.Bool("replica-announced")))
 	}
 	w.field("connected_slaves", len(l.replicas))
 	for i, r := range l.replicas {

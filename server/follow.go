@@ -21,7 +21,7 @@ import (
 
 func (srv *Server) newIntake() *fromredis.Intake {
 	return fromredis.New(fromredis.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.clients.Table(),
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.clients.Table(), Memory: srv.memory,
 		Submit: func(origin string, db uint32, args [][]byte, done fromredis.Settled) {
 			srv.writer.SubmitFor(origin, db, args, done)
 		},
@@ -56,6 +56,10 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 	}
 	if now := srv.machine.Followed(); now.Active() && now.Source == address && !srv.intake.GaveUp(now.Run) {
 		return resp.Simple("OK Already connected to specified master")
+	}
+	if s.IsSentinel() && srv.machine.Followed().Phase == sm.FollowEnded {
+		// The Sentinels of the old server take this group for a replica that has lost its way. Even an empty group has clients by now.
+		return resp.Error("ERR this group has stopped following, and no Sentinel turns it back; SENTINEL RESET makes the Sentinel forget it")
 	}
 	remote := s.Peer().Remote
 	return s.Later(func() resp.Value {
@@ -131,7 +135,7 @@ func (srv *Server) infoFollower(w *infoWriter) {
 	if f.Fault != "" {
 		w.field("master_link_error", f.Fault)
 	}
-	w.field("slave_priority", 100)
+	w.field("slave_priority", srv.conf.Int("replica-priority"))
 	w.field("slave_read_only", 1)
-	w.field("replica_announced", 1)
+	w.field("replica_announced", boolNumber(srv.conf.Bool("replica-announced")))
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/rdb"
@@ -43,6 +44,7 @@ func (p *primary) expect(psync string) *replicaConn {
 		p.t.Fatal(err)
 	}
 	p.t.Cleanup(func() { conn.Close() })
+	conn.SetDeadline(time.Now().Add(time.Minute))
 	r := &replicaConn{p.t, conn, bufio.NewReader(conn)}
 	for {
 		switch said := r.hear(); {

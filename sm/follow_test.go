@@ -120,3 +120,30 @@ func TestFollowKeepsDueKeys(t *testing.T) {
 		}
 	}
 }
+
+// TestEndDuringCopy: a part of another server's data is of no use, so none of it stays.
+func TestEndDuringCopy(t *testing.T) {
+	r := newFollower(t)
+	for _, line := range []string{" FOLLOW BEGIN redis:6379", " FOLLOW COPY 1", "1 0 1 | SET n 1", " FOLLOW END", " FOLLOW BEGIN redis:6379"} {
+		if got := r.step(line); !strings.HasPrefix(got, "+OK") { // only an empty group may begin
+			t.Fatalf("%s = %q", line, got)
+		}
+	}
+}
+
+// TestBackupOfFollowingGroup: the restored group takes writes. Half a copy is not restored.
+func TestBackupOfFollowingGroup(t *testing.T) {
+	r := newFollower(t)
+	for _, line := range []string{" FOLLOW BEGIN redis:6379", " FOLLOW COPY 1", "1 0 1 | SET n 1"} {
+		r.step(line)
+	}
+	half := r.m.Followed()
+	if err := forgetFollowed(map[string][]byte{followName: half.append(nil)}); err == nil {
+		t.Error("half a copy can be restored")
+	}
+	r.step(" FOLLOW COPIED 1 1 abc 100 1")
+	to := restored(t, &replicaRig{m: r.m}, r.m.Space().Store.Revision(), 0)
+	if !r.m.Follows() || to.m.Follows() {
+		t.Errorf("the group is at %+v, and its backup at %+v", r.m.Followed(), to.m.Followed())
+	}
+}

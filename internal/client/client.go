@@ -5,6 +5,7 @@ package client
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -19,9 +20,13 @@ import (
 
 // Limits of what a node may answer.
 const (
-	textMax  = 64 << 20 // bytes of one string
-	listMax  = 1 << 16  // elements of one array
-	depthMax = 8        // arrays inside arrays
+	textMax  = 64 << 20    // bytes of one string
+	listMax  = 1 << 16     // elements of one array
+	depthMax = 8           // arrays inside arrays
+	lineMax  = 1 << 20     // bytes of a line: a status, an error or a length
+	replyMax = 2 * textMax // bytes of a whole reply in memory
+
+	elementBytes = 64 // what a Reply takes beside its text
 
 	pieceMax = 1 << 20 // bytes that are allocated for a string before any of it has arrived
 )
@@ -38,6 +43,8 @@ type Conn struct {
 	net  net.Conn
 	in   *bufio.Reader
 	name string // what errors call the node; "" leaves errors as they are
+	most int    // bytes that a reply may take; 0 is replyMax
+	room int    // of which the present reply has left so many
 }
 
 // Reply is a reply of a node. Text is set for all replies except arrays and null.
@@ -48,7 +55,7 @@ type Reply struct {
 	Failed bool // an element of an array that is an error
 }
 
-// ErrReply is returned if the other side does not speak Redis' protocol.
+// ErrReply is returned if the other side does not speak Redis' protocol, or if its reply exceeds a limit.
 var ErrReply = errors.New("the reply is not in Redis' protocol")
 
 // Dial connects and authenticates, each within the time given.
@@ -67,7 +74,7 @@ func Dial(to Remote, within time.Duration) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{conn, bufio.NewReaderSize(conn, 1<<20), conn.RemoteAddr().String()}
+	c := &Conn{net: conn, in: bufio.NewReaderSize(conn, 1<<20), name: conn.RemoteAddr().String()}
 	if to.Password != "" {
 		args := []string{"AUTH", to.Password}
 		if to.User != "" {
@@ -118,6 +125,7 @@ func (c *Conn) Do(within time.Duration, args ...string) (Reply, error) {
 
 // Receive returns the next reply to commands that were written to the connection by other means than Do. An error reply is returned as a Refusal.
 func (c *Conn) Receive() (Reply, error) {
+	c.room = cmp.Or(c.most, replyMax)
 	r, err := c.read(0)
 	if err == nil && r.Failed {
 		return Reply{}, Refusal(r.Text)
@@ -126,7 +134,7 @@ func (c *Conn) Receive() (Reply, error) {
 }
 
 func (c *Conn) read(depth int) (Reply, error) {
-	line, err := c.in.ReadString('\n')
+	line, err := c.readLine()
 	if err != nil {
 		return Reply{}, err
 	}
@@ -146,7 +154,8 @@ func (c *Conn) read(depth int) (Reply, error) {
 		return Reply{}, ErrReply
 	case n < 0:
 		return Reply{Null: true}, nil
-	case line[0] == '$' && n <= textMax:
+	case line[0] == '$' && n <= min(textMax, c.room):
+		c.room -= n
 		return c.readText(n)
 	case line[0] != '*' || n > listMax:
 		return Reply{}, ErrReply
@@ -160,6 +169,21 @@ func (c *Conn) read(depth int) (Reply, error) {
 		r.List = append(r.List, x)
 	}
 	return r, nil
+}
+
+// readLine reads the line with which a value begins, and counts the value.
+func (c *Conn) readLine() (string, error) {
+	var line strings.Builder
+	for c.room -= elementBytes; ; {
+		piece, err := c.in.ReadSlice('\n')
+		if c.room -= len(piece); c.room < 0 || line.Len()+len(piece) > lineMax {
+			return "", ErrReply
+		}
+		line.Write(piece)
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return line.String(), err
+		}
+	}
 }
 
 // readText reads a string of n bytes. Memory for a long one is allocated as its bytes arrive, since a stranger could announce any length.

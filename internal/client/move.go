@@ -23,7 +23,10 @@ type Mover struct {
 	out *bufio.Writer
 }
 
-const pieceBytes = 64 << 10 // that have to leave within the time
+const (
+	pieceBytes = 64 << 10 // that have to leave within the time
+	statusMax  = 64 << 10 // bytes of a reply: a target answers OK or an error
+)
 
 // Move connects to a target.
 func Move(to Target) (*Mover, error) {
@@ -33,6 +36,7 @@ func Move(to Target) (*Mover, error) {
 	}
 	patient := &patientConn{conn, to.Within}
 	m := &Mover{Over(patient), bufio.NewWriterSize(patient, pieceBytes)}
+	m.most = statusMax
 	first := [][]string{{"SELECT", strconv.FormatInt(to.DB, 10)}}
 	switch {
 	case to.User != "":

@@ -35,7 +35,9 @@ var (
 	epoch    = flag.Int64("epoch", -1, "only this one, as a failure printed it")
 	only     = flag.String("families", "", "the families to take, with commas between; empty is all")
 	skip     = flag.String("skip", "", "commands to leave out, with commas between, as BLPOP,OBJECT REFCOUNT")
+	small    = flag.Bool("shrink", true, "make the first difference small and stop; false shows the first one of each epoch")
 	pipeline = flag.Int("pipeline", 100, "commands in flight")
+	against  = flag.String("against", "redis-server", "the program to compare with; its version chooses the mode: see later_test.go")
 	server   = flag.String("server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 )
 
@@ -46,6 +48,9 @@ func TestDifferential(t *testing.T) { differ(t, *only) }
 func TestDifferentialScripts(t *testing.T) {
 	if *only != "" {
 		t.Skip("-families asks for others")
+	}
+	if peerOf(t, startReal(t)) == valkey9 {
+		t.Skip("Valkey words the errors of scripts differently, and these scripts compute with them")
 	}
 	differ(t, familyScripts)
 }
@@ -105,7 +110,7 @@ func TestScoresBehindSort(t *testing.T) {
 
 func needRedis(t *testing.T) {
 	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
+	if _, err := exec.LookPath(strings.Fields(*against)[0]); err != nil {
 		t.Skip("there is no redis-server to compare with: ", err)
 	}
 }
@@ -116,7 +121,7 @@ func (p *pair) deck(t *testing.T) deck {
 	wanted := strings.FieldsFunc(p.families, func(r rune) bool { return r == ',' })
 	var of []family
 	for _, f := range families() {
-		if p.families == "" && f.name != familyNewer && f.name != familyScripts || slices.Contains(wanted, f.name) {
+		if p.families == "" && p.peer.takes(f.name) || slices.Contains(wanted, f.name) {
 			of = append(of, f)
 			wanted = slices.DeleteFunc(wanted, func(w string) bool { return w == f.name })
 		}
@@ -128,8 +133,8 @@ func (p *pair) deck(t *testing.T) deck {
 		t.Fatalf("there is no family called %q", wanted)
 	}
 	p.known = nil
-	for _, x := range differences {
-		if x.family == "" || slices.ContainsFunc(of, func(f family) bool { return f.name == x.family }) {
+	for _, x := range allDifferences() {
+		if (x.of == 0 || x.of&p.peer != 0) && (x.family == "" || slices.ContainsFunc(of, func(f family) bool { return f.name == x.family })) {
 			p.known = append(p.known, x)
 		}
 	}
@@ -153,6 +158,7 @@ func (p *pair) deck(t *testing.T) deck {
 		return is
 	}
 	d := newDeck(of, known)
+	d.peer, d.known = p.peer, p.known
 	if len(missing) > 0 {
 		t.Logf("NOTICE: left out, since a server does not know them or -skip says so: %s", strings.Join(missing, ", "))
 	}
@@ -175,7 +181,9 @@ func (p *pair) epochs(t *testing.T, d deck, r run) {
 		if err != nil {
 			t.Fatalf("seed %d, epoch %d: %v\n%s", seed, e, err, p.sides[0].srv.Tail())
 		}
-		if f != nil {
+		if f != nil && !*small {
+			t.Errorf("seed %d, epoch %d: %s: %s\n  redis: %s\n  here:  %s", seed, e, line(f.call.args), f.what, f.want, f.got)
+		} else if f != nil {
 			t.Logf("seed %d, epoch %d, before it is made small: step %d, %s: %s\n  redis: %s\n  here:  %s", seed, e, f.at, line(f.call.args), f.what, f.want, f.got)
 			small, f := p.shrink(how, script, f)
 			t.Fatal(p.report(seed, e, how, len(script), small, f))
@@ -185,7 +193,7 @@ func (p *pair) epochs(t *testing.T, d deck, r run) {
 			t.Logf("seed %d: %d commands in %s", seed, (i+1)*epochCommands, time.Since(began).Round(time.Second))
 		}
 	}
-	t.Logf("seed %d: %d commands in %s, no difference", seed, r.commands, time.Since(began).Round(10*time.Millisecond))
+	t.Logf("seed %d: %d commands in %s", seed, r.commands, time.Since(began).Round(10*time.Millisecond))
 }
 
 func (p *pair) report(seed, epoch uint64, how setting, steps int, small []step, f *finding) string {
@@ -197,6 +205,9 @@ func (p *pair) report(seed, epoch uint64, how setting, steps int, small []step, 
 	fmt.Fprintf(&b, "%s\n  redis: %s\n  here:  %s\n\nagain: go test ./test/differential -v -args -seed %d -epoch %d", f.what, f.want, f.got, seed, epoch)
 	if p.families != "" {
 		fmt.Fprintf(&b, " -families %s", p.families)
+	}
+	if p.peer != redis70 {
+		fmt.Fprintf(&b, " -against %q", *against)
 	}
 	if *skip != "" {
 		fmt.Fprintf(&b, " -skip %q", *skip)

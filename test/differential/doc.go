@@ -6,7 +6,7 @@
 //	go test ./test/differential -v -args -seed 7 -epoch 3           # what a failure printed
 //	go test ./test/differential -v -args -families lists,sets -commands 100000
 //	go test ./test/differential -v -args -server redis              # judge the judge: redis against redis
-//	go test ./test/differential -v -args -families newer            # what came after 7.0, with a redis-server of 8.6 first in PATH
+//	make differential AGAINST=/opt/valkey-9.1/valkey-server         # or a redis-server of 8.6: later_test.go has their differences
 //
 // # How it works
 //

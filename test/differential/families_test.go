@@ -32,7 +32,7 @@ func families() []family {
 		{"hashes", hashCommands}, {"lists", listCommands}, {"sets", setCommands}, {"zsets", zsetCommands}, {"sort", sortCommands},
 		{"geo", geoCommands}, {"hll", hllCommands}, {"streams", streamCommands}, {"transactions", transactionCommands},
 		{"session", sessionCommands}, {"pubsub", pubsubCommands}, {familyScripts, scriptCommands},
-		{familyNewer, newerCommands},
+		{familyNewer, newerCommands}, {familyNewerStreams, newerStreamCommands}, {familyValkey, valkeyCommands},
 	}
 	for i := range all {
 		table := make([]command, len(all[i].commands))

@@ -15,18 +15,22 @@ import (
 
 // TestDifferencesAreDocumented: what the judge lets pass, users are told.
 func TestDifferencesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/compatibility.md")
-	if err != nil {
-		t.Fatal(err)
+	var page []byte
+	for _, name := range []string{"compatibility.md", "corner-cases.md"} {
+		text, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page = append(page, text...)
 	}
-	for _, d := range differences {
+	for _, d := range allDifferences() {
 		if !strings.Contains(string(page), "\n| "+d.row+" |") {
-			t.Errorf("docs/compatibility.md has no row %q, which is passed over because %s", d.row, d.why)
+			t.Errorf("the pages have no row %q, which is passed over because %s", d.row, d.why)
 		}
 	}
 	for _, f := range families() {
 		for _, c := range f.commands {
-			if c.free != "" && !slices.ContainsFunc(differences, func(d difference) bool { return d.row == c.free }) {
+			if c.free != "" && !slices.ContainsFunc(allDifferences(), func(d difference) bool { return d.row == c.free }) {
 				t.Errorf("%s is kept from transactions for %q, which is no row of differences", c.line, c.free)
 			}
 		}
@@ -84,7 +88,7 @@ func startReal(t *testing.T) *side {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &side{name: "redis", command: redisCommand, port: port, dir: t.TempDir()}
+	s := &side{name: "redis", command: redisCommand(), port: port, dir: t.TempDir()}
 	if err := s.start(); err != nil {
 		t.Fatal(err)
 	}

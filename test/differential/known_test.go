@@ -10,16 +10,19 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// difference is one that docs/compatibility.md tells users of.
+// difference is one that docs/compatibility.md or docs/corner-cases.md tells users of.
 type difference struct {
 	row    string // the first column there, to the letter
 	why    string // what this harness does about it
 	family string // with which alone it shows; elsewhere it would be a fault; empty is all
 	// covers says that a pair of replies is this difference. Without it, the generator makes no command that would show it.
 	covers func(args []string, want, got wire.Reply) bool
+	// avoids says that a command would show it in the data. Such a command is not sent.
+	avoids func(args []string) bool
+	of     peer // the servers that differ so; 0 is all
 }
 
-// Rows of docs/compatibility.md.
+// Rows of docs/compatibility.md or docs/corner-cases.md.
 const (
 	rowSetBit  = "SETBIT that changes nothing"
 	rowTrim    = "LTRIM that trims nothing"

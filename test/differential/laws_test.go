@@ -17,6 +17,7 @@ const (
 	pairs                // the pairs in any order
 	near                 // numbers, also those of an array, may differ by a moment
 	ties                 // elements that show the same distance may change places
+	claimed              // entries of XREADGROUP with CLAIM: idle times may differ by a moment, and so may their order
 	shape                // kind of reply and nil or not
 	chance               // chosen by the server: random_test.go
 	scan                 // a whole iteration by cursor: random_test.go
@@ -52,6 +53,8 @@ func (l law) same(want, got wire.Reply) bool {
 		return want.Kind == ':' && want.Int >= 0 && got.Int >= 0 && max(want.Int-got.Int, got.Int-want.Int) <= nearMillis
 	case ties:
 		return tied(want, got)
+	case claimed:
+		return canon(withoutIdle(want)) == canon(withoutIdle(got))
 	case shape:
 		return true
 	}

@@ -1,7 +1,37 @@
 package differential
 
-// familyNewer is taken only when it is asked for: 7.0 cannot judge it, and what can does some of the other families otherwise.
-const familyNewer = "newer"
+// Families that Redis 7.0 cannot judge: see peer.takes.
+const (
+	familyNewer        = "newer"
+	familyNewerStreams = "newer-streams"
+	familyValkey       = "valkey"
+)
+
+// newerStreamCommands need the family "streams" beside them. IDMP needs the clock: see TestDifferentialOnce.
+var newerStreamCommands = []command{
+	{line: "XDELEX stream { KEEPREF | DELREF | ACKED } IDS #entryid [ ACKED ]", often: 6},
+	{line: "XACKDEL stream group [ ( KEEPREF | DELREF | ACKED ) ] IDS #entryid", often: 10},
+	{line: "XTRIM stream ( MAXLEN count | MINID entryid ) ( KEEPREF | DELREF | ACKED )", plain: true},
+	{line: "XADD stream ( KEEPREF | DELREF | ACKED ) ( MAXLEN count | MINID entryid ) newid field little", plain: true},
+	{line: "XNACK stream group ( SILENT | FAIL ) IDS #entryid { RETRYCOUNT count | FORCE }"},
+	{line: "XREADGROUP GROUP group consumer CLAIM 0 [ NOACK ] STREAMS stream groupid", law: claimed, plain: true},
+	{line: "XCFGSET stream [ IDMP-DURATION count ] [ IDMP-MAXSIZE count ]", often: 2},
+}
+
+// valkeyCommands are the newer commands in the forms that Valkey has too.
+var valkeyCommands = []command{
+	{line: "HEXPIRE hash seconds [ ( NX | XX | GT | LT ) ] FIELDS #field", plain: true},
+	{line: "HPEXPIREAT hash unixms [ ( NX | XX | GT | LT ) ] FIELDS #field", plain: true},
+	{line: "HTTL hash FIELDS #field", law: near, plain: true},
+	{line: "HPEXPIRETIME hash FIELDS #field", law: near, plain: true},
+	{line: "HPERSIST hash FIELDS #field", plain: true},
+	{line: "HGETEX hash [ ( EX seconds | PXAT unixms | PERSIST ) ] FIELDS #field", plain: true},
+	{line: "HSETEX hash [ ( FNX | FXX ) ] [ ( EX seconds | PXAT unixms | KEEPTTL ) ] FIELDS 1 field value", plain: true},
+	{line: "HGETDEL hash FIELDS #field", plain: true},
+	{line: "SET string little [ IFEQ little ] [ GET ]", plain: true},
+	{line: "DELIFEQ string little"},
+	{line: "MSETEX 1 string value [ ( NX | XX ) ] [ ( EX seconds | KEEPTTL ) ]", plain: true},
+}
 
 // newerCommands are what came after Redis 7.0, and what it meets.
 var newerCommands = []command{

@@ -5,6 +5,7 @@ package differential
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,6 +80,9 @@ func (p *pair) compareNews(at int, compared bool) (*finding, error) {
 		events, err := s.heard()
 		if err != nil {
 			return nil, err
+		}
+		if p.peer == valkey9 { // a deadline in the past is "expired" there
+			events = slices.DeleteFunc(events, func(e string) bool { return strings.HasSuffix(e, " del") || strings.Contains(e, "__:del ") })
 		}
 		told[i] = strings.Join(events, "\n         ")
 	}

@@ -14,10 +14,10 @@ import (
 const (
 	startMax = time.Minute
 	replyMax = 3 * time.Minute // for a pipeline; a server that stalls longer fails the test. Beside a benchmark everything takes its time
-
-	// redisCommand keeps nothing on disk, so that it is quick.
-	redisCommand = "redis-server --port {port} --dir {dir} --save '' --appendonly no"
 )
+
+// redisCommand keeps nothing on disk, so that it is quick.
+func redisCommand() string { return *against + " --port {port} --dir {dir} --save '' --appendonly no" }
 
 // directives make collections change how they are kept long before they are large. Scripts change them.
 var directives = []string{"hash-max-listpack-entries", "16", "hash-max-listpack-value", "48", "set-max-intset-entries", "16",
@@ -49,8 +49,9 @@ type setting struct {
 // pair is redis first, ours second.
 type pair struct {
 	sides    [2]*side
+	peer     peer
 	pipeline int
-	families string       // the families taken, with commas between; empty is all but scripts and what came after Redis 7.0
+	families string       // the families taken, with commas between; empty is those that the peer takes
 	known    []difference // that can show with the families chosen
 	apart    bool         // in this step a client was served here that redis let wait, so what was told of it differs too
 }
@@ -61,14 +62,14 @@ func newPair(t *testing.T, server string, pipeline int) *pair {
 	t.Setenv("LC_ALL", "C") // SORT ALPHA compares by it
 	command, err := process.Resolve(server, t.TempDir())
 	if server == "redis" {
-		command, err = redisCommand, nil
+		command, err = redisCommand(), nil
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &pair{pipeline: pipeline}
 	for i, name := range []string{"redis", "here"} {
-		s := &side{name: name, command: []string{redisCommand, command}[i], dir: t.TempDir()}
+		s := &side{name: name, command: []string{redisCommand(), command}[i], dir: t.TempDir()}
 		p.sides[i] = s
 		if s.port, err = process.FreePort(); err == nil {
 			err = s.start()
@@ -78,6 +79,7 @@ func newPair(t *testing.T, server string, pipeline int) *pair {
 		}
 		t.Cleanup(func() { s.srv.Kill() })
 	}
+	p.peer = peerOf(t, p.sides[0])
 	return p
 }
 

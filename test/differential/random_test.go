@@ -58,6 +58,9 @@ func (p *pair) chance(c call) (want, got wire.Reply, wrong string, err error) {
 		for j := range all[i] {
 			if width == 2 {
 				all[i][j] = scoresWithoutMinusZero(all[i][j])
+				if p.peer != redis70 && named(c.args, "ZRANDMEMBER") {
+					all[i][j] = mapScores(all[i][j], inOneNotation)
+				}
 			}
 		}
 	}
@@ -174,7 +177,7 @@ func (p *pair) scan(c call) (want, got wire.Reply, wrong string, err error) {
 		if err != nil {
 			return want, got, "", err
 		}
-		if p.documented(asked, encoding[0][0], encoding[1][0]) { // rowSort
+		if p.peer != redis70 || p.documented(asked, encoding[0][0], encoding[1][0]) { // rowSort
 			score = func(r wire.Reply) wire.Reply { return inOneNotation(withoutMinusZero(r)) }
 		}
 	}

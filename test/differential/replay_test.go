@@ -139,6 +139,9 @@ func (p *pair) compare(s step, want, got []wire.Reply) *finding {
 }
 
 func (p *pair) difference(c call, want, got wire.Reply) *finding {
+	if p.peer != redis70 && c.law() != equal && hasScores(c.args) {
+		want, got = asNumbers(want), asNumbers(got)
+	}
 	if c.law().same(want, got) || p.documented(c.args, want, got) {
 		return nil
 	}

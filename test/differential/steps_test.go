@@ -43,6 +43,8 @@ type deck struct {
 	cards        []*command // each as often as it is wanted
 	blocking     []*command
 	transactions bool
+	peer         peer
+	known        []difference
 }
 
 // newDeck takes the families named, without those commands that are not known.
@@ -103,6 +105,9 @@ func (d deck) one(g *generator, in where) step {
 		// Redis takes an ERANGE that any command left in errno for one of its own numbers. A cursor that can be read clears it.
 		return step{{args: []string{"SCAN", "0", "COUNT", "1"}, loose: true}, c}
 	}
+	if d.peer&later != 0 {
+		return withConsumer(c)
+	}
 	return step{c}
 }
 
@@ -131,8 +136,15 @@ func (d deck) call(g *generator, in where) call {
 		if !c.law.passes() && harmful(args, in&queued != 0) {
 			continue
 		}
+		if d.avoids(args) {
+			continue
+		}
 		return call{args: args, spec: c, spoiled: spoiled}
 	}
+}
+
+func (d deck) avoids(args []string) bool {
+	return slices.ContainsFunc(d.known, func(x difference) bool { return x.avoids != nil && x.avoids(args) })
 }
 
 // transaction is a few commands in MULTI, perhaps behind WATCH and commands that may touch what is watched.
@@ -157,7 +169,11 @@ func (d deck) transaction(g *generator) step {
 	s = append(s, word("MULTI"))
 	for range 1 + g.IntN(6) {
 		s = append(s, d.one(g, in)...)
-		switch g.IntN(120) {
+		n := g.IntN(120)
+		if n < 2 && d.peer == valkey9 {
+			continue // there they end the transaction
+		}
+		switch n {
 		case 0:
 			s = append(s, word("MULTI"))
 		case 1:

@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -98,4 +99,18 @@ func infoBut(names ...string) func(args []string, want, got wire.Reply) bool {
 	return func(args []string, want, got wire.Reply) bool {
 		return strings.EqualFold(args[0], "XINFO") && canon(withoutFields(want, names...)) == canon(withoutFields(got, names...))
 	}
+}
+
+// withoutIdle is the reply of XREADGROUP with CLAIM without idle times, and with the entries sorted.
+func withoutIdle(r wire.Reply) wire.Reply {
+	r.Elems = slices.Clone(r.Elems)
+	if len(r.Elems) == 4 && r.Elems[2].Kind == ':' {
+		r.Elems[2] = number(0)
+		return r
+	}
+	for i, e := range r.Elems {
+		r.Elems[i] = withoutIdle(e)
+	}
+	slices.SortFunc(r.Elems, func(a, b wire.Reply) int { return strings.Compare(canon(a), canon(b)) })
+	return r
 }

@@ -40,10 +40,20 @@ func parseAll(lines ...string) []*command {
 func (d deck) waiting(g *generator) step {
 	for {
 		s, several := d.waitingOnce(g)
+		if d.peer&later != 0 && (slices.ContainsFunc(s, waitsForSeveral) || slices.ContainsFunc(s, func(c call) bool { return d.avoids(c.args) || named(c.args, "SWAPDB") })) {
+			continue
+		}
 		if !several || !slices.ContainsFunc(s, func(c call) bool { return strings.EqualFold(c.args[0], "SWAPDB") || s.feedsSeveral(c) }) {
 			return s
 		}
 	}
+}
+
+func waitsForSeveral(c call) bool {
+	if named(c.args, "BLMPOP", "BZMPOP") {
+		return c.on > 0 && c.args[2] != "1"
+	}
+	return c.on > 0 && len(c.args) > 3 && !moves(c)
 }
 
 // feedsSeveral says that the client, when it is served, fills a list that another waits for beside others.

@@ -1,0 +1,132 @@
+package differential
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+const rowConsumer = "a consumer that reads or claims nothing"
+
+// laterDifferences are those to Redis 8 and Valkey 9. Most are changes of theirs since Redis 7.0, whose replies clients still get here.
+var laterDifferences = []difference{
+	{of: later, row: rowConsumer, why: "the consumer is created first"},
+	{of: later, row: "the notation of scores and coordinates", why: "they are compared as numbers", covers: sameNumbers},
+	{of: later, row: "OBJECT ENCODING", why: "it is not compared",
+		covers: func(args []string, want, got wire.Reply) bool {
+			return named(args, "OBJECT") && has(args, "ENCODING") && shape.same(want, got)
+		}},
+	{of: later, row: "fields of XINFO", why: "those that differ are left out", covers: func(args []string, want, got wire.Reply) bool {
+		return named(args, "XINFO") && canon(commonInfo(want)) == canon(commonInfo(got))
+	}},
+	{of: later, row: "the wording of errors and of HELP", why: "the errors of reworded may differ, and so may all help", covers: isReworded},
+	{of: later, row: "arguments that later versions refuse", why: "an error there may be a result here, or the command is not sent",
+		covers: func(args []string, want, got wire.Reply) bool {
+			return want.Text == "ERR invalid cursor" && has(args, "", "-1") || strings.HasPrefix(want.Text, "ERR unknown type name") ||
+				named(args, "BITCOUNT", "BITPOS") && strings.HasPrefix(want.Text, "ERR ") && (got.Err() != nil || got.Int <= 0)
+		},
+		avoids: func(args []string) bool {
+			return named(args, "XSETID") || hasScores(args) && slices.ContainsFunc(args, oddNumber.MatchString) ||
+				named(args, "LSET", "LINDEX", "LPOS", "LREM") && has(args, "-9223372036854775808", "9223372036854775807")
+		}},
+	{of: later, row: "a negative offset of LIMIT", why: "it is not sent", avoids: func(args []string) bool {
+		return hasScores(args) && strings.Contains(strings.ToUpper(strings.Join(args, " ")), " LIMIT -")
+	}},
+	{of: later, row: "a client that waits for several keys, when one request fills more of them", why: "clients wait for one key"},
+	{of: later, row: "PUBLISH to a channel that the same client hears", why: "the order of reply and message is not compared",
+		covers: func(args []string, want, got wire.Reply) bool {
+			return named(args, "PUBLISH", "SPUBLISH") && want.Kind == '$' && slices.Equal(sorted(strings.Split(want.Text, "\n")), sorted(strings.Split(got.Text, "\n")))
+		}},
+	{of: later, row: "numbers of 18 digits or more that a script passes to a command", why: "such scripts are not sent", avoids: func(args []string) bool {
+		return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && longNumber.MatchString(a) })
+	}},
+	{of: redis8, row: "a wrong password in a pipeline", why: "AUTH is not sent", avoids: func(args []string) bool { return has(args, "AUTH") }},
+	{of: redis8, row: "options of streams that Redis 8 refuses", why: "no option is sent twice", avoids: func(args []string) bool {
+		return named(args, "XCFGSET") && len(args) > 6
+	}},
+	{of: valkey9, row: "filters of CLIENT LIST and CLIENT KILL", why: "they are not sent", avoids: func(args []string) bool {
+		return named(args, "CLIENT") && has(args, "LIST", "KILL", "UNBLOCK") && len(args) > 3
+	}},
+	{of: valkey9, row: "SORT of empty strings as numbers", why: "it is an error there; nothing is stored without ALPHA",
+		covers: func(args []string, want, _ wire.Reply) bool {
+			return named(args, "SORT", "SORT_RO") && strings.HasPrefix(want.Text, "ERR One or more scores")
+		},
+		avoids: func(args []string) bool { return named(args, "SORT") && has(args, "STORE") && !has(args, "ALPHA") }},
+	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared"},
+	{of: later, row: "directives of later versions", why: "they are not asked for", avoids: func(args []string) bool {
+		return named(args, "CONFIG") && has(args, "SET-MAX-*")
+	}},
+	{of: valkey9, row: "MULTI or WATCH inside MULTI", why: "they are not sent"},
+	{of: valkey9, row: "events of MSETEX", why: "it is sent without a time", avoids: func(args []string) bool {
+		return named(args, "MSETEX") && has(args, "EX")
+	}},
+	{of: valkey9, row: "deadlines of hash fields", why: "errors and key flags may differ, dumps are refused there, and very distant times are not sent",
+		covers: func(args []string, want, got wire.Reply) bool {
+			return has(args, "FIELDS") && (want.Err() != nil && got.Err() != nil || named(args, "COMMAND")) || named(args, "DUMP") && strings.HasPrefix(want.Text, "ERR DUMP payload version")
+		},
+		avoids: func(args []string) bool {
+			return named(args, "HEXPIRE", "HPEXPIREAT", "HGETEX", "HSETEX") && slices.ContainsFunc(args, func(a string) bool {
+				n, err := strconv.ParseInt(a, 10, 64)
+				return err == nil && (n == math.MinInt64 || n >= 1<<46)
+			})
+		}},
+}
+
+var (
+	oddNumber  = regexp.MustCompile(`^\(?( |0x)`)
+	longNumber = regexp.MustCompile(`\d{18}|\de\+?\d\d`)
+)
+
+// reworded has the beginnings of errors of later versions, where the error here has other words.
+var reworded = []string{
+	"ERR timeout is out of range", "ERR Invalid number of arguments specified for command", "ERR unknown command", "ERR Unbalanced 'xread",
+	"ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy')", "ERR member ",
+	"ERR Client names cannot", "ERR The + ID is meaningless", "ERR The command has no key arguments", "ERR syntax error, XTRIM must be called",
+}
+
+func isReworded(args []string, want, got wire.Reply) bool {
+	if len(args) == 2 && has(args, "HELP") {
+		return shape.same(want, got)
+	}
+	return want.Err() != nil && got.Err() != nil && slices.ContainsFunc(reworded, func(s string) bool { return strings.HasPrefix(want.Text, s) })
+}
+
+// commonInfo is a reply of XINFO without the fields that the versions count differently, or that only some have.
+func commonInfo(r wire.Reply) wire.Reply {
+	elems := r.Elems
+	r.Elems = nil
+	for i := 0; i < len(elems); i++ {
+		if name, _, _ := strings.Cut(elems[i].Text, "-"); slices.Contains([]string{"lag", "radix", "idmp", "pids", "iids"}, name) || elems[i].Text == "entries-read" {
+			i++
+		} else {
+			r.Elems = append(r.Elems, commonInfo(elems[i]))
+		}
+	}
+	return r
+}
+
+// sameNumbers says that the replies to a command on sorted sets differ only in how numbers are written.
+func sameNumbers(args []string, want, got wire.Reply) bool {
+	return hasScores(args) && canon(asNumbers(want)) == canon(asNumbers(got))
+}
+
+func hasScores(args []string) bool {
+	name := strings.TrimPrefix(strings.ToUpper(args[0]), "B")
+	return strings.HasPrefix(name, "Z") || strings.HasPrefix(name, "GEO")
+}
+
+// asNumbers is the reply with all numbers in one notation.
+func asNumbers(r wire.Reply) wire.Reply {
+	if n, err := strconv.ParseFloat(r.Text, 64); err == nil && r.Kind != ':' {
+		r.Text = strconv.FormatFloat(n+0, 'g', -1, 64)
+	}
+	r.Elems = slices.Clone(r.Elems)
+	for i, e := range r.Elems {
+		r.Elems[i] = asNumbers(e)
+	}
+	return r
+}

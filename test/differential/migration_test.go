@@ -1,0 +1,163 @@
+package differential
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+// TestDifferentialMigration sends random commands to the other server alone. All that it makes of them must arrive here: in its copy and its stream for
+// replicas, in its append-only file, and in that file rewritten as commands.
+func TestDifferentialMigration(t *testing.T) {
+	needRedis(t)
+	p := newPair(t, *server, *pipeline)
+	d, old := p.deck(t), p.sides[0]
+	d.blocking = nil
+	d.cards = slices.DeleteFunc(d.cards, func(c *command) bool { return c.alone || c.law.passes() || c.law == listener })
+	p.known = append(p.known, difference{covers: func(args []string, _, _ wire.Reply) bool { return named(args, "OBJECT") }}) // a replica of Redis has other encodings too
+	old.must(t, "CONFIG SET repl-diskless-sync-delay 0 auto-aof-rewrite-percentage 0 appendfsync no")
+	if err := old.fresh(setting{proto: 2}); err != nil {
+		t.Fatal(err)
+	}
+	for e := range uint64(max(*commands/epochCommands, 3)) {
+		old.play(t, d.script(cmp.Or(*seed, 1), e, epochCommands))
+		if e == 0 {
+			old.must(t, "CONFIG SET appendonly yes")
+			p.sides[1].must(t, "REPLICAOF 127.0.0.1 "+strconv.Itoa(old.port))
+		}
+		p.caughtUp(t)
+		p.sameData(t, "following, epoch "+strconv.FormatUint(e, 10))
+	}
+	for _, form := range []string{"the append-only file", "the rewritten file"} {
+		p.startFromFiles(t)
+		p.sameData(t, form)
+		old.must(t, "CONFIG SET aof-use-rdb-preamble no")
+		old.must(t, "BGREWRITEAOF")
+	}
+}
+
+// TestDifferentialOnce: an entry that a producer has sent to the old server is a duplicate here.
+func TestDifferentialOnce(t *testing.T) {
+	if peerOf(t, startReal(t)) != redis8 {
+		t.Skip("only Redis 8.6 and later have IDMP: see -against")
+	}
+	p := newPair(t, *server, *pipeline)
+	old := p.sides[0]
+	old.must(t, "CONFIG SET repl-diskless-sync-delay 0")
+	ids := map[string]string{}
+	send := func(producer string) {
+		for _, line := range []string{"XADD s IDMP P 1 * a 1", "XADD s IDMP P 1 * a 2", "XADD s IDMPAUTO P * a 1 b 2", "XADD s IDMPAUTO P * b 2 a 1", "XADD s IDMPAUTO P * a 2 b 1"} {
+			line = strings.Replace(line, " P ", " "+producer+" ", 1)
+			ids[line] = old.must(t, line).Text
+		}
+	}
+	again := func(how string) {
+		for line, want := range ids {
+			if got := p.sides[1].must(t, line).Text; got != want {
+				t.Errorf("%s: %s = %s, want %s", how, line, got, want)
+			}
+		}
+	}
+	old.must(t, "XGROUP CREATE s g 0 MKSTREAM")
+	old.must(t, "XCFGSET s IDMP-DURATION 5000")
+	send("early")
+	old.must(t, "CONFIG SET appendonly yes")
+	p.sides[1].must(t, "REPLICAOF 127.0.0.1 "+strconv.Itoa(old.port))
+	p.caughtUp(t)
+	send("late")
+	p.caughtUp(t)
+	p.sides[1].must(t, "REPLICAOF NO ONE")
+	again("following")
+	for _, form := range []string{"the append-only file", "the rewritten file"} {
+		p.startFromFiles(t)
+		again(form)
+		old.must(t, "CONFIG SET aof-use-rdb-preamble no")
+		old.must(t, "BGREWRITEAOF")
+	}
+}
+
+func (s *side) must(t *testing.T, line string) wire.Reply {
+	t.Helper()
+	s.control.Deadline(time.Now().Add(replyMax))
+	r, err := s.control.Do(strings.Fields(line)...)
+	if err != nil {
+		t.Fatalf("%s: %s: %v", s.name, line, err)
+	}
+	return r
+}
+
+// info returns a field of INFO.
+func (s *side) info(t *testing.T, field string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(s.must(t, "INFO").Text, "\n"+field+":")
+	value, _, _ := strings.Cut(rest, "\r")
+	return value
+}
+
+// play sends a script, whatever the replies are.
+func (s *side) play(t *testing.T, script []step) {
+	t.Helper()
+	for _, c := range slices.Concat(script...) {
+		if _, err := s.do(c.args); err != nil {
+			t.Fatalf("%s: %v", line(c.args), err)
+		}
+	}
+}
+
+func await(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for began := time.Now(); !done(); <-tick.C {
+		if time.Since(began) > replyMax {
+			t.Fatalf("%s takes too long", what)
+		}
+	}
+}
+
+func (p *pair) caughtUp(t *testing.T) {
+	t.Helper()
+	await(t, "following", func() bool {
+		here := p.sides[1]
+		if fault := here.info(t, "master_link_error"); fault != "" {
+			t.Fatal(fault)
+		}
+		return here.info(t, "master_link_status") == "up" && here.info(t, "slave_repl_offset") == p.sides[0].info(t, "master_repl_offset")
+	})
+}
+
+// startFromFiles replaces our server by one that begins with the other's append-only file.
+func (p *pair) startFromFiles(t *testing.T) {
+	t.Helper()
+	old, here := p.sides[0], p.sides[1]
+	await(t, "the rewrite", func() bool {
+		return old.info(t, "aof_rewrite_scheduled") == "0" && old.info(t, "aof_rewrite_in_progress") == "0"
+	})
+	here.srv.Kill()
+	here.dir, here.command = t.TempDir(), here.command+" --appendonly yes"
+	err := os.Symlink(filepath.Join(old.dir, "appendonlydir"), filepath.Join(here.dir, "appendonlydir"))
+	if err == nil {
+		here.port, err = process.FreePort()
+	}
+	if err == nil {
+		err = here.start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (p *pair) sameData(t *testing.T, how string) {
+	t.Helper()
+	if f, err := p.compareState(); f != nil || err != nil {
+		t.Fatalf("%s: %+v %v", how, f, err)
+	}
+}
