@@ -9,7 +9,11 @@ import (
 )
 
 // Rights hold what a user may do, in a form that is quick to check. They never change, so any goroutine may use them. The zero value allows nothing.
-type Rights struct{ selectors []compiled }
+type Rights struct {
+	selectors []compiled
+	limited   []inDatabases // nil unless the user is limited to some databases: see databases.go
+	commands  *Commands     // set with limited
+}
 
 // compiled is a selector in this form.
 type compiled struct {
@@ -80,10 +84,13 @@ func (c *Commands) Rights(u *User) *Rights {
 	r := &Rights{}
 	for i := range u.Selectors {
 		s := &u.Selectors[i]
-		if s.allKeys() && s.allChannels() && len(s.Commands) == 1 && s.Commands[0] == "+@all" {
+		if s.allKeys() && s.allChannels() && len(s.Commands) == 1 && s.Commands[0] == "+@all" && s.Databases == nil {
 			return nil
 		}
 		r.selectors = append(r.selectors, c.compile(s))
+	}
+	if u.LimitsDatabases() {
+		c.limit(r, u)
 	}
 	return r
 }
@@ -137,6 +144,8 @@ const (
 	KeyPermission                     // it may, but not with this key
 	ChannelPermission                 // it may, but not with this channel
 	EveryKeyPermission                // it may, but not with this option, since it may not read all keys
+
+	DatabasePermission // no selector has the databases that the command uses
 )
 
 // Judge tells whether the user may run a command. Args are the whole command, and uses the arguments that are keys and channels.

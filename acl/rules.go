@@ -166,8 +166,17 @@ func (r Rules) setSelector(s *Selector, word string) error {
 	case "resetchannels":
 		s.Channels = nil
 		return nil
+	case "alldbs":
+		s.Databases = nil
+		return nil
+	case "resetdbs":
+		s.Databases = []uint32{}
+		return nil
 	case "":
 		return nil
+	}
+	if list, ok := strings.CutPrefix(strings.ToLower(word), "db="); ok {
+		return s.setDatabases(list)
 	}
 	switch word[0] {
 	case '~', '%':

@@ -37,6 +37,7 @@ func (u *User) clone() *User {
 	for i := range c.Selectors {
 		s := &c.Selectors[i]
 		s.Commands, s.Keys, s.Channels = slices.Clone(s.Commands), slices.Clone(s.Keys), slices.Clone(s.Channels)
+		s.Databases = slices.Clone(s.Databases)
 	}
 	return &c
 }
@@ -143,6 +144,8 @@ type Selector struct {
 	Commands []string // rules in order. The first is +@all or -@all
 	Keys     []KeyPattern
 	Channels []string // patterns
+
+	Databases []uint32 // in order; nil is all, and an empty list is none
 }
 
 func newSelector(channels bool) Selector {
@@ -196,6 +199,9 @@ func (s *Selector) words() (words []string) {
 	}
 	for _, c := range s.Channels {
 		words = append(words, "&"+c)
+	}
+	if s.Databases != nil {
+		words = append(words, s.DatabaseRule())
 	}
 	return append(words, s.Commands...)
 }

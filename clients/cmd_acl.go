@@ -118,11 +118,15 @@ func aclGetUser(s *Session, args [][]byte) resp.Value {
 	}
 	u := a.User()
 	rules := func(sel *acl.Selector) []resp.Value {
-		return []resp.Value{
+		fields := []resp.Value{
 			resp.BulkString("commands"), resp.BulkString(strings.Join(sel.Commands, " ")),
 			resp.BulkString("keys"), resp.BulkString(sel.KeyRules()),
 			resp.BulkString("channels"), resp.BulkString(sel.ChannelRules()),
 		}
+		if rule := sel.DatabaseRule(); rule != "" {
+			fields = append(fields, resp.BulkString("databases"), resp.BulkString(rule))
+		}
+		return fields
 	}
 	selectors := []resp.Value{}
 	for i := range u.Selectors[1:] {
@@ -242,6 +246,8 @@ func aclDryRun(s *Session, args [][]byte) resp.Value {
 			return resp.OK()
 		}
 		return resp.BulkString("This user has no permissions to run the '" + object + "' command")
+	case acl.DatabasePermission:
+		return resp.BulkString("This user has no permissions to access the database")
 	case acl.KeyPermission:
 		return resp.BulkString("This user has no permissions to access the '" + object + "' key")
 	case acl.ChannelPermission:

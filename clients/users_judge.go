@@ -39,6 +39,10 @@ func (s *Session) forbids(rights *acl.Rights, e *entry, args [][]byte) resp.Valu
 	if v.Missing == acl.EveryKeyPermission && s.multi != nil && !runsInMulti(e) {
 		return resp.None // as in Redis, the error comes when the command runs
 	}
+	if v.Missing == acl.DatabasePermission && s.multi != nil && !runsInMulti(e) && e.name != "select" &&
+		slices.ContainsFunc(s.multi.ops, func(q queued) bool { return q.entry.name == "select" }) {
+		return resp.None // it will run in another database, and EXEC checks it there
+	}
 	switch v.Missing {
 	case acl.Nothing:
 		return resp.None
@@ -49,6 +53,8 @@ func (s *Session) forbids(rights *acl.Rights, e *entry, args [][]byte) resp.Valu
 	switch v.Missing {
 	case acl.KeyPermission:
 		return errKeyDenied
+	case acl.DatabasePermission:
+		return resp.Error("NOPERM No permissions to access database")
 	case acl.ChannelPermission:
 		return resp.Error("NOPERM this user has no permissions to access one of the channels used as arguments")
 	}
@@ -63,13 +69,13 @@ func (s *Session) judge(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verd
 	if e.name == "lease|revoke" && !s.svc.revokesAs() {
 		return s.judgeLeased(rights, e, args)
 	}
-	v = rights.Judge(e.id, args, uses)
+	v = rights.JudgeIn(s.info.db.Load(), e.id, args, uses)
 	switch {
 	case v.Missing == acl.Nothing && e.name == "at" && len(args) > 2:
 		if inner, _ := s.svc.lookup(s.svc.commandOf(args[2]), args[2:]); inner != nil && inner.name != "at" {
 			return s.judge(rights, inner.form(args[2:]), args[2:])
 		}
-	case v.Missing == acl.CommandPermission:
+	case v.Missing == acl.CommandPermission, v.Missing == acl.DatabasePermission:
 		return v, e.name
 	case v.Missing != acl.Nothing:
 		object = string(args[v.At])
@@ -120,9 +126,10 @@ func (s *Session) stillAllowed(q queued) resp.Value {
 		return resp.Error(string(command.SortDenied(q.args, v.At)))
 	}
 	reason := map[acl.Missing]string{
-		acl.CommandPermission: "no permission to execute the command or subcommand",
-		acl.KeyPermission:     "no permission to touch the specified keys",
-		acl.ChannelPermission: "no permission to access one of the channels used as arguments",
+		acl.CommandPermission:  "no permission to execute the command or subcommand",
+		acl.KeyPermission:      "no permission to touch the specified keys",
+		acl.ChannelPermission:  "no permission to access one of the channels used as arguments",
+		acl.DatabasePermission: "no permission to access the database",
 	}[v.Missing]
 	if reason == "" {
 		return resp.None
@@ -159,6 +166,8 @@ func missingWord(m acl.Missing) string {
 		return "key"
 	case acl.ChannelPermission:
 		return "channel"
+	case acl.DatabasePermission:
+		return "database"
 	}
 	return "command"
 }

@@ -59,9 +59,10 @@ const denialsMax = 128
 
 // Errors for commands that the user of a script may not run.
 const (
-	errUserCommand Error = "ERR The user executing the script can't run this command or subcommand"
-	errUserKey     Error = "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments"
-	errUserChannel Error = "ERR The user executing the script can't publish to the channel mentioned in the command"
+	errUserCommand  Error = "ERR The user executing the script can't run this command or subcommand"
+	errUserKey      Error = "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments"
+	errUserDatabase Error = "ERR The user executing the script can't access this database"
+	errUserChannel  Error = "ERR The user executing the script can't publish to the channel mentioned in the command"
 )
 
 // commands returns the commands that the script may call.
@@ -129,6 +130,8 @@ func (j *judged) refuse(name string, spec *Spec, argv [][]byte) error {
 		return nil
 	case acl.KeyPermission:
 		return errUserKey
+	case acl.DatabasePermission:
+		return errUserDatabase
 	case acl.ChannelPermission:
 		return errUserChannel
 	case acl.EveryKeyPermission:
@@ -143,7 +146,10 @@ func (j *judged) verdict(name string, spec *Spec, argv [][]byte) acl.Verdict {
 	if spec != nil {
 		uses = spec.Uses(nil, argv)
 	}
-	return j.by.Rights.Judge(id, argv, uses)
+	if j.Tx != nil {
+		return j.by.Rights.JudgeIn(j.Tx.Database(), id, argv, uses)
+	}
+	return j.by.Rights.JudgeIn(j.View.Database(), id, argv, uses)
 }
 
 // nameOf returns the full name of a command that a script calls.

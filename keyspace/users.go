@@ -139,3 +139,6 @@ func (s *Space) loadUsers() {
 		s.users.put(User{strings.TrimPrefix(name, userRow), string(row[1:])})
 	}
 }
+
+// UsersHaveDatabases reports whether all members can read the line of a user that is limited to some databases. It needs the store's read lock.
+func (s *Space) UsersHaveDatabases() bool { return s.semantics >= SemanticsOfRedis8 }

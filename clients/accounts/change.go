@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,8 +15,9 @@ import (
 const changeTries = 100
 
 var (
-	errBusy    = errors.New("the users change all the time; try again")
-	errNoState = errors.New("the state of this node is not open")
+	errBusy      = errors.New("the users change all the time; try again")
+	errDatabases = errors.New("db= is in force when all members of the cluster are of a version that has it")
+	errNoState   = errors.New("the state of this node is not open")
 )
 
 // State is the group's users as this node has applied them. A change starts from it, and may use it while it is made.
@@ -63,6 +65,9 @@ func (u *Users) Change(make func(now State) ([]keyspace.User, error)) error {
 		err := errNoState
 		u.Read(func(space *keyspace.Space) {
 			changes, err = make(State{u.Rules(), space})
+			if err == nil && !space.UsersHaveDatabases() && slices.ContainsFunc(changes, limitsDatabases) {
+				err = errDatabases
+			}
 			serial = space.UsersSerial()
 		})
 		if err != nil || len(changes) == 0 {
@@ -82,6 +87,11 @@ func (u *Users) Change(make func(now State) ([]keyspace.User, error)) error {
 		}
 	}
 	return errBusy
+}
+
+func limitsDatabases(line keyspace.User) bool {
+	u, err := acl.ParseUser(line.Line)
+	return err == nil && u.LimitsDatabases()
 }
 
 // Rules returns what rules mean on this node.

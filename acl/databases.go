@@ -1,0 +1,145 @@
+package acl
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// As in Valkey 9.1, a selector may be limited to some databases: "db=0,3", "resetdbs" for none, and "alldbs", with which it begins.
+//
+// Only JudgeIn knows the database of a command. To Judge and ReadsAll, a limited selector allows no command on data. So a caller that reaches keys of any
+// database, such as those of a lease, is refused without asking for that.
+
+// ErrDatabase is the error of a rule "db=" with an impossible number. The text is Valkey's.
+var ErrDatabase = errors.New("The provided database ID is out of range")
+
+// setDatabases applies the rule "db=list".
+func (s *Selector) setDatabases(list string) error {
+	var numbers []uint32
+	for text := range strings.SplitSeq(list, ",") {
+		n, err := strconv.ParseInt(text, 10, 32)
+		if errors.Is(err, strconv.ErrSyntax) {
+			return ErrSyntax
+		}
+		if err != nil || n < 0 {
+			return ErrDatabase
+		}
+		numbers = append(numbers, uint32(n))
+	}
+	slices.Sort(numbers)
+	s.Databases = slices.Compact(numbers)
+	return nil
+}
+
+// DatabaseRule returns the rule that limits the selector to its databases, or "" if it has all.
+func (s *Selector) DatabaseRule() string {
+	if s.Databases == nil {
+		return ""
+	}
+	if len(s.Databases) == 0 {
+		return "resetdbs"
+	}
+	list := make([]string, len(s.Databases))
+	for i, n := range s.Databases {
+		list[i] = strconv.FormatUint(uint64(n), 10)
+	}
+	return "db=" + strings.Join(list, ",")
+}
+
+// LimitsDatabases reports whether a selector of the user is limited to some databases.
+func (u *User) LimitsDatabases() bool {
+	return slices.ContainsFunc(u.Selectors, func(s Selector) bool { return s.Databases != nil })
+}
+
+// inDatabases is a selector with all its commands, and the databases in which it has them. Nil is all.
+type inDatabases struct {
+	compiled
+	databases []uint32
+}
+
+// limit keeps the selectors of a user for JudgeIn, and takes the commands on data from those that Judge sees.
+func (c *Commands) limit(r *Rights, u *User) {
+	r.commands = c
+	for i := range r.selectors {
+		s, databases := &r.selectors[i], u.Selectors[i].Databases
+		r.limited = append(r.limited, inDatabases{*s, databases})
+		if databases == nil {
+			continue
+		}
+		rules := u.Selectors[i]
+		rules.Commands = slices.Clone(rules.Commands)
+		for j := range c.list {
+			if c.list[j].onData() || c.list[j].onAll() {
+				rules.Commands = append(rules.Commands, "-"+c.list[j].name)
+			}
+		}
+		*s = c.compile(&rules)
+	}
+}
+
+// onData reports whether a command uses the selected database, even without a key.
+func (c *row) onData() bool { return c.categories&(Keyspace|Read|Write) != 0 }
+
+// onAll reports whether a command changes or shows keys of other databases than the selected one.
+func (c *row) onAll() bool {
+	switch name, _, _ := strings.Cut(c.name, "|"); name {
+	case "flushall", "compact", "sync", "psync", "backup", "monitor":
+		return true
+	}
+	return false
+}
+
+// JudgeIn is Judge for a command that runs in a database.
+func (r *Rights) JudgeIn(db uint32, id int, args [][]byte, uses []Use) Verdict {
+	if r.limited == nil {
+		return r.Judge(id, args, uses)
+	}
+	worst := Verdict{Missing: DatabasePermission}
+	for i := range r.limited {
+		s := &r.limited[i]
+		if !s.reaches(db, &r.commands.list[id], args, uses) {
+			continue
+		}
+		v := s.judge(id, args, uses)
+		if v.Missing == Nothing {
+			return v
+		}
+		if worst.Missing == DatabasePermission || v.Missing > worst.Missing {
+			worst = v
+		}
+	}
+	return worst
+}
+
+// reaches reports whether the selector has all databases that a command uses.
+func (s *inDatabases) reaches(db uint32, command *row, args [][]byte, uses []Use) bool {
+	if s.databases == nil {
+		return true
+	}
+	named := func(i int) bool { // an argument that is no number is the command's own error
+		if i >= len(args) {
+			return true
+		}
+		n, err := strconv.ParseInt(string(args[i]), 10, 64)
+		return err != nil || slices.Contains(s.databases, uint32(n))
+	}
+	selected := slices.Contains(s.databases, db)
+	switch command.name {
+	case "select":
+		return named(1)
+	case "swapdb":
+		return named(1) && named(2)
+	case "move":
+		return selected && named(2)
+	case "copy":
+		for i := 3; i < len(args); i++ {
+			if strings.EqualFold(string(args[i]), "DB") && !named(i+1) {
+				return false
+			}
+		}
+	}
+	hasKeys := slices.ContainsFunc(uses, func(u Use) bool { return u.For&(Channel|Pattern) == 0 })
+	return !command.onAll() && (selected || !hasKeys && !command.onData())
+}
