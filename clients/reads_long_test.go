@@ -72,6 +72,10 @@ func TestLongReadsKeepTheirPlace(t *testing.T) {
 	if got := fmt.Sprint(len(want[0].Elems), want[9].Text[4300000:], want[12].Int, want[13].Int); got != "4200z8 34400001" {
 		t.Errorf("the length of LRANGE, the end of GET, BITCOUNT and BITPOS are %s", got)
 	}
+	script := []string{"EVAL_RO return{redis.call('LRANGE','list',0,-1),redis.call('BITCOUNT','bits')} 0"}
+	if got := pipelined(t, c, script)[0].Elems; !sameReply(got[0], want[0]) || !sameReply(got[1], want[12]) {
+		t.Error("a script gets other replies")
+	}
 	riding := pipelined(t, c, []string{"SET small x"}, reads, changes)[1:]
 	exec := pipelined(t, c, []string{"MULTI"}, fill, reads, changes, []string{"EXEC"})
 	for i, line := range reads {

@@ -5,6 +5,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -110,7 +111,9 @@ func (svc *Service) readSlowly(op *readOp, p resp.Protocol) [][]byte {
 			svc.machine.RUnlock()
 			return noState.Pieces(p)
 		}
+		fetched := svc.fetch(op)
 		view := svc.machine.View(op.db, svc.clock.Estimate(), true)
+		view.Reuse(fetched)
 		view.Pauses = true
 		v, _ := op.answer(svc, &call, &view, svc.mono())
 		need := view.Need()
@@ -131,6 +134,15 @@ func (svc *Service) readSlowly(op *readOp, p resp.Protocol) [][]byte {
 			return commit.NoQuorum.Pieces(p)
 		}
 	}
+}
+
+// fetch reads the long strings of a read from disk before it runs, since the read itself would hold the lock for that.
+func (svc *Service) fetch(op *readOp) []mvcc.Loaded {
+	e := op.entry
+	if e == nil || len(op.args) > argsQuickMax || e.name == "strlen" || e.Group != "string" && e.Group != "bitmap" && e.name != "dump" {
+		return nil
+	}
+	return svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), svc.replyMax())
 }
 
 // readPast runs a read as of its revision, or its place in the log.

@@ -111,16 +111,17 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	} else {
 		view.Seed++
 		view.CountWork(&n.work)
-		if n.rests && spec.Flags&Long != 0 {
-			view.Release() // forget what the last command held
-			view.Pauses = true
-			defer func() { view.Pauses = false }()
-		}
 	}
 	view.Budget().BeginCall()
 	n.read.Reset(argv, view, p)
 	view.Arguments(len(argv))
-	v, err := spec.Read(&n.read)
+	var v resp.Value
+	var err error
+	if n.Tx == nil && n.rests {
+		v, err = n.readResting(spec)
+	} else {
+		v, err = spec.Read(&n.read)
+	}
 	if n.Tx != nil {
 		n.Tx.Took(view)
 		n.work += n.Tx.Work() - before

@@ -100,6 +100,18 @@ func (v *View) Hurried() bool { return !v.mayLoad || v.Quick }
 // PutOff notes NeedLong.
 func (v *View) PutOff() { v.need |= NeedLong }
 
+// Quickly runs a read with Quick set. It returns false if the read is long, and then forgets its look-ups.
+func (v *View) Quickly(read func()) bool {
+	need, lookups := v.need, v.lookups
+	v.Quick = true
+	read()
+	if v.Quick = false; v.need&NeedLong == 0 {
+		return true
+	}
+	v.need, v.lookups = need, lookups
+	return false
+}
+
 // TakeTime lets a Quick view that has noted NeedLong answer after all.
 func (v *View) TakeTime() { v.Quick, v.need, v.lookups = false, 0, Lookups{} }
 

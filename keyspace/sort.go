@@ -53,7 +53,7 @@ func (v *View) Sort(key []byte, s Sorting) ([][]byte, error) {
 		if v.need, v.lookups = v.need|p.need, p.lookups; p.mv.Err() == nil {
 			return list, err
 		}
-		if v.past {
+		if v.past || v.pinned {
 			return nil, mvcc.ErrCompacted // compaction passed the view meanwhile
 		}
 	}

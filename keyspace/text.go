@@ -152,3 +152,23 @@ func (t Text) Digest() []byte {
 	})
 	return fmt.Appendf(nil, "%0*x", digestLen, sum.Sum64())
 }
+
+// Fetch reads the long strings among some keys from disk, up to most bytes, and releases the lock meanwhile. The result is for View.Reuse, of a
+// view that is made afterwards. That view reads again what has changed, or could not be read.
+func (s *Space) Fetch(db uint32, args [][]byte, positions []int, most int64) []mvcc.Loaded {
+	var values loaded
+	for _, at := range positions[:min(len(positions), loadedMax)] {
+		v := s.View(db, 0, 0, true)
+		it, _ := v.mv.Lookup(v.ks, args[at])
+		if _, again := values.find(&it); again || !it.Cold || it.Len < mvcc.LongString || int64(it.Len) > most {
+			continue
+		}
+		most, v.Pauses = most-int64(it.Len), true
+		v.Unlocked(func() {
+			if b, err := v.mv.Load(it); err == nil {
+				values.add(&it, b)
+			}
+		})
+	}
+	return values
+}

@@ -184,7 +184,7 @@ func (h *heap) setValue(c *cell, value []byte, rev Revision) {
 		copy(h.values.Bytes(slot, n), value)
 		field = uint64(slot)
 	default:
-		slot := h.values.Alloc(largePrefix + n)
+		slot := h.allocValue(n)
 		b := h.values.Bytes(slot, largePrefix+n)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)

@@ -84,7 +84,7 @@ func (p *PartHasher) Step(n int, pause Pause) (done bool, err error) {
 	next := p.h.v.Scan(base.Keyspace, p.at, n, func(it Item) {
 		switch {
 		case err != nil || p.h.v.s.hash.name(it.Key) >= p.to:
-		case it.coll != 0:
+		case it.coll != 0 || it.Len >= LongString:
 			p.collections = append(p.collections, collectionKey{base.Database, base.Keyspace, bytes.Clone(it.Key)})
 		case it.Cold:
 			it.Key = bytes.Clone(it.Key)
@@ -108,7 +108,7 @@ func (p *PartHasher) Step(n int, pause Pause) (done bool, err error) {
 	return len(p.h.bases) == 0, nil
 }
 
-// collection adds the collection of a key.
+// collection adds the collection or the long string of a key.
 func (p *PartHasher) collection(k collectionKey, pause Pause) error {
 	if err := p.h.v.Err(); err != nil {
 		return err
@@ -118,6 +118,10 @@ func (p *PartHasher) collection(k collectionKey, pause Pause) error {
 		return fmt.Errorf("content of key %q: it is not where a scan had found it", k.key)
 	}
 	it.Key = k.key // pause has invalidated the item's own key
+	if it.coll == 0 {
+		p.longString(k.db, it, pause)
+		return nil
+	}
 	c, err := p.h.v.Hold(it, pause)
 	if err != nil {
 		return err

@@ -141,8 +141,8 @@ type Loaded struct {
 // Warm puts a value that Load has read back into memory, unless the key changed since. It copies value and reports whether the value is in
 // memory now. It needs Lock.
 func (s *Store) Warm(ref Ref, mod Revision, value []byte) bool {
-	c := s.validCell(ref)
-	if c == nil || c.mod() != mod || !c.live() || !c.cold() || len(value) != int(c.valueLen) {
+	c := s.coldCell(ref, mod, len(value))
+	if c == nil {
 		return false
 	}
 	row, patches := s.valueRow(c), s.patches(c)
@@ -152,6 +152,14 @@ func (s *Store) Warm(ref Ref, mod Revision, value []byte) bool {
 		s.setPatches(c, patches)
 	}
 	return true
+}
+
+// coldCell returns the cell of a handle if it still has that version of n bytes, on disk only.
+func (s *Store) coldCell(ref Ref, mod Revision, n int) *cell {
+	if c := s.validCell(ref); c != nil && c.mod() == mod && c.live() && c.cold() && n == int(c.valueLen) {
+		return c
+	}
+	return nil
 }
 
 // Load returns the value of an element of the collection. If it has to be read from disk, the caller owns it. Load needs the same lock as the

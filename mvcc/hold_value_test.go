@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -81,5 +82,27 @@ func TestHeldWalksNeedNoLock(t *testing.T) {
 		if len(seen) != n || calls != n || free < n-holdStep {
 			t.Errorf("from %d: %d elements in %d calls, %d without the lock; there are %d", from, len(seen), calls, free, n)
 		}
+	}
+}
+
+// A long string has the same hash in pieces, and the same content when it has come back from disk.
+func TestLongStringWithoutLock(t *testing.T) {
+	s, want := newStore(t), strings.Repeat("0123456", LongString/6)
+	apply(t, s, put("k", want))
+	coolAll(s)
+	cold := must3(s.View().Lookup(1, []byte("k")))
+	s.Lock()
+	s.WarmLong(Loaded{Ref: cold.Ref, Mod: cold.Mod, Value: []byte(want)})
+	s.Unlock()
+	if it := must3(s.View().Lookup(1, []byte("k"))); !cold.Cold || string(it.Value) != want || it.row != cold.row {
+		t.Errorf("cold before: %t; %d bytes of row %v are back, want %d of %v", cold.Cold, len(it.Value), it.row, len(want), cold.row)
+	}
+	h, err := s.PartHasher(s.Revision(), Part{})
+	pauses := 0
+	for done := false; !done && err == nil; {
+		done, err = h.Step(10, func() func() { return func() { pauses++ } })
+	}
+	if sum := contentHash(t, s, s.Revision(), 10); err != nil || h.Sum() != sum || pauses == 0 {
+		t.Errorf("hash %x with %d pauses, %v; want %x", h.Sum(), pauses, err, sum)
 	}
 }

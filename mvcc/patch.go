@@ -72,6 +72,9 @@ func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 	u.old = *c
 	s.end(ref, c, rev, false)
 	s.rise(tx.space(ks), c, rev, a)
+	if largePrefix+length > s.values.Room(slab.Ref(c.value)) {
+		s.values.Grow(slab.Ref(c.value), largePrefix+length+LongString/growRoom)
+	}
 	if c.cold() || largePrefix+length > s.values.Room(slab.Ref(c.value)) {
 		u.freeOld, u.freeNew = true, true
 		if slot := s.lengthen(c, len(whole), length); cold.MayHaveGaps() {
@@ -116,7 +119,7 @@ func (h *heap) lengthen(c *cell, had, length int) []byte {
 	if length > had {
 		room += length / growRoom
 	}
-	slot := h.values.Alloc(largePrefix + room)
+	slot := h.allocValue(room)
 	b := h.values.Bytes(slot, largePrefix+length)
 	putRevision(b, row)
 	c.value = uint64(slot)

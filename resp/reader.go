@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"slices"
 	"unsafe"
 
 	"github.com/redoubt-db/redoubt/resp/words"
@@ -158,10 +159,14 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 			r.want = end + lineEnd + (r.left-1)*bulkMin
 			return nil, 0, nil
 		}
+		if n := len(r.spans); n == cap(r.spans) {
+			r.spans = slices.Grow(r.spans, min(n, r.left)) // append would copy a long list far more often
+		}
 		r.spans = append(r.spans, span{r.pos, end})
 		r.pos, r.inBulk = end+lineEnd, false
 		r.left--
 	}
+	r.args = slices.Grow(r.args, len(r.spans))
 	for _, s := range r.spans {
 		r.args = append(r.args, buf[s.from:s.to:s.to])
 	}

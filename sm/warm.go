@@ -15,25 +15,29 @@ func (m *Machine) Warm(loaded []mvcc.Loaded) {
 	_ = m.onStore(func(store *mvcc.Store) error { // the only error is that there is no store any more
 		store.Lock()
 		defer store.Unlock()
-		m.warm(store, loaded)
+		m.warm(store, loaded, true)
 		return nil
 	})
 }
 
-func (m *Machine) warm(store *mvcc.Store, loaded []mvcc.Loaded) {
+func (m *Machine) warm(store *mvcc.Store, loaded []mvcc.Loaded, mayPause bool) {
 	limit := m.warmBelow.Load()
 	for _, l := range loaded {
 		if limit > 0 && store.IndexMemory()+int64(len(l.Value)) > limit {
 			return
 		}
-		store.Warm(l.Ref, l.Mod, l.Value)
+		if mayPause && len(l.Value) >= mvcc.LongString {
+			store.WarmLong(l)
+		} else {
+			store.Warm(l.Ref, l.Mod, l.Value)
+		}
 	}
 }
 
 // warm is Warm for the values that the entry has read. It needs the store's lock.
 func (x *execution) warm() {
 	if len(x.loaded) > 0 {
-		x.m.warm(x.space.Store, x.loaded)
+		x.m.warm(x.space.Store, x.loaded, false)
 		clear(x.loaded)
 		x.loaded = x.loaded[:0]
 	}

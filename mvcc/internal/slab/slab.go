@@ -68,7 +68,7 @@ type chunk struct {
 	mem   unsafe.Pointer // nil when the chunk's number is free
 	heap  []byte         // keeps heap memory alive; nil when mapped
 	size  int            // bytes of a slot; of the whole when large
-	room  int            // bytes of all slots
+	room  int            // bytes of all slots; when large, those to which it may grow, or 0
 	class uint16
 	huge  bool   // of memory in huge pages
 	used  uint32 // slots handed out
@@ -94,6 +94,8 @@ type Arena struct {
 	huge  pool            // of pairs of chunks in huge ones
 	lone  lone
 	stats Stats
+
+	growing int // large slots that can grow
 }
 
 // New returns an empty arena; it takes nothing from the system before the first Alloc.
@@ -261,7 +263,7 @@ func (a *Arena) Stats() Stats { return a.stats }
 func (a *Arena) Release() {
 	for id := range a.chunks {
 		if k := &a.chunks[id]; k.class == large && k.heap == nil {
-			unmapMemory(unsafe.Slice((*byte)(k.mem), k.size))
+			unmapMemory(k.mapping())
 		}
 	}
 	for _, region := range append(a.small.regions, a.huge.regions...) {
@@ -316,6 +318,8 @@ func (a *Arena) drop(id uint32) {
 	a.unmapChunk(k)
 	if k.class != large {
 		a.held[k.class]--
+	} else if k.room > 0 {
+		a.growing--
 	}
 	a.chunks[id] = chunk{}
 	a.spare = append(a.spare, id)
@@ -341,7 +345,7 @@ func (a *Arena) unmapChunk(k *chunk) {
 	switch {
 	case k.heap != nil:
 	case k.class == large:
-		unmapMemory(unsafe.Slice((*byte)(k.mem), k.size))
+		unmapMemory(k.mapping())
 	default:
 		a.putBack(k.mem, k.huge)
 	}

@@ -1,0 +1,64 @@
+package mvcc
+
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
+)
+
+// This file keeps copies of long strings out of the store's lock.
+
+const (
+	// LongString is the length from which a copy of a string takes more than a few milliseconds.
+	LongString = 4 << 20
+
+	stringMax = 512 << 20 // the length up to which a string grows in place
+	hashPiece = 32 << 10
+)
+
+// allocValue returns a slot for a large value of n bytes. If that is long, the slot can grow in place.
+func (h *heap) allocValue(n int) slab.Ref {
+	if n < LongString {
+		return h.values.Alloc(largePrefix + n)
+	}
+	return h.values.AllocGrowing(largePrefix+n, largePrefix+stringMax)
+}
+
+// WarmLong is Warm for a long value. It releases the lock while it copies, so the applier must not call it.
+func (s *Store) WarmLong(l Loaded) {
+	if s.coldCell(l.Ref, l.Mod, len(l.Value)) == nil {
+		return
+	}
+	slot := s.allocValue(len(l.Value))
+	b := s.values.Bytes(slot, largePrefix+len(l.Value))
+	s.Unlock()
+	copySparse(b[largePrefix:], l.Value)
+	s.Lock()
+	c := s.coldCell(l.Ref, l.Mod, len(l.Value))
+	if c == nil {
+		s.values.Free(slot)
+		return
+	}
+	copy(b, s.values.Bytes(slab.Ref(c.value), largePrefix))
+	s.freeValue(c)
+	c.value, c.valueLen = uint64(slot), uint32(len(l.Value))
+}
+
+// longString adds a string to the hash without the lock.
+func (p *PartHasher) longString(db uint32, it Item, pause Pause) {
+	if it.Cold {
+		p.cold = append(p.cold, coldItem{db, it})
+		return
+	}
+	value, sum := p.h.v.HoldValue(it), xxhash.New()
+	defer value.Release()
+	pause.during(func() {
+		piece := make([]byte, hashPiece)
+		for at := 0; at < it.Len; at += hashPiece {
+			piece = piece[:min(hashPiece, it.Len-at)]
+			value.Read(piece, at)
+			sum.Write(piece)
+		}
+	})
+	p.h.mix(db, it, sum.Sum64())
+}
