@@ -27,6 +27,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 		svc.said(list, lost)
 	}
 	o.Table, o.Panicked, o.ReplyMax = svc.table, svc.panicked, svc.replyMax
+	o.RepliesMax = svc.memory / (2 * replyShare) // they are copied once more, to their clients
 	o.Users, o.Rights, o.Denied = svc.users.Follow, rightsOf, svc.denied
 	o.Listening, o.Audience = svc.hub.listening, svc.hub.audience
 	o.OnCommit, o.Cached, o.Blocked = svc.committed, svc.cached, svc.commandBlocked

@@ -194,6 +194,9 @@ func (x *execution) fitting(v resp.Value) resp.Value {
 	if most := x.replyRoom(); most > 0 && v.Longer(most) {
 		return replyTooLong()
 	}
+	if most := x.m.o.RepliesMax; most > 0 && int64(len(x.local.Out)) > most {
+		return replyTooLong()
+	}
 	return v
 }
 

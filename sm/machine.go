@@ -97,6 +97,8 @@ type Options struct {
 	// ReplyMax returns how many bytes the reply to a command, or to a whole MULTI block, may take on this node; 0 is any number. Any goroutine may call
 	// it. Nil: any number.
 	ReplyMax func() int64
+	// RepliesMax is how many bytes of replies a batch may have before further long replies to its writes become errors; 0 is any number.
+	RepliesMax int64
 	// Panicked is called when a handler panicked, on any goroutine. The client gets an error, and the state is as if the command had not run.
 	Panicked func(command string, reason any, stack []byte)
 }

@@ -190,3 +190,15 @@ func TestPatternsCountSteps(t *testing.T) {
 	r.expect(r.do("KEYS "+pattern), tooSlow)
 	r.expect(r.do("SSCAN "+long+" 0 MATCH "+pattern), tooSlow)
 }
+
+// TestRepliesToWrites: those of a block are bounded, and those of a batch. Short ones are always made.
+func TestRepliesToWrites(t *testing.T) {
+	r := newTypedRig(t, NewestSemantics)
+	r.o.ReplyMax, r.o.RepliesMax = func() int64 { return 3000 }, 1000
+	r.reopen()
+	value := strings.Repeat("x", 2000)
+	r.do("SET k " + value)
+	want := "$2000|" + value + "|-" + string(replyTooLong().Text()) + "|+OK|"
+	r.expect(r.multi(nil, "GETEX k PERSIST", "GETEX k PERSIST", "SET a 1"), "*3|"+want)
+	r.expect(strings.Join(r.run(new(batch).command("GETEX k PERSIST").command("GETEX k PERSIST").command("SET a 1")), ""), want)
+}

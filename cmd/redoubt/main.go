@@ -23,6 +23,7 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/malloc"
+	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/server"
 	"golang.org/x/sys/unix"
 )
@@ -128,6 +129,7 @@ func serve(set *conf.Set, logger *slog.Logger, lines *logfile.Queue, files descr
 	}
 	tuner.Start(func() procs.Counts { return procs.Counts(srv.Traffic()) })
 	defer tuner.Stop()
+	memory.BoundHeap()
 	debug.FreeOSMemory() // frees the garbage of the start now, since the collector would wait until the heap has doubled
 	logger.Info("Ready to accept connections", "addresses", strings.Join(srv.Addresses(), " "))
 	manager.Ready()

@@ -20,3 +20,11 @@ func Limit() int64 {
 	}
 	return least
 }
+
+// BoundHeap has garbage collected before Go's heap takes five eighths of Limit. Otherwise the garbage of long replies may fill the memory that
+// the data need, which are outside the heap. Limit returns the lower figure afterwards, so call it when the node is open.
+func BoundHeap() {
+	if limit := Limit(); limit > 0 {
+		debug.SetMemoryLimit(limit / 8 * 5)
+	}
+}
