@@ -111,6 +111,7 @@ func (v *View) dumpedElements(it mvcc.Item, c mvcc.Collection) *rdb.Value {
 		}
 	})
 	tree.Ascend(0, func(e *mvcc.Element) bool {
+		v.work.more(stepsOfLookup + (len(e.Name)+e.Len())/bytesCopiedOfStep)
 		switch it.Type {
 		case mvcc.List:
 			d.List = append(d.List, v.ElementValue(&c, e))

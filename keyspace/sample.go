@@ -10,10 +10,13 @@ func (r *rng) below(n int) int {
 	return int(hi)
 }
 
+// stepsOfPick is what it takes to find an element by its number.
+const stepsOfPick = 115
+
 // Picks returns k random numbers below n. They may repeat.
 func (v *View) Picks(n, k int) []int {
 	chance := rng{v.Seed}
-	v.Computes(k)
+	v.work.more(k * stepsOfPick)
 	list := make([]int, k)
 	for i := range list {
 		list[i] = chance.below(n)
@@ -28,7 +31,7 @@ const sampleSparse = 3
 func (v *View) Sample(n, k int) []int {
 	chance := rng{v.Seed}
 	k = min(k, n)
-	v.Computes(k)
+	v.work.more(k * stepsOfPick)
 	list := make([]int, 0, k)
 	if k*sampleSparse > n {
 		for i := range n {

@@ -18,7 +18,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-var within = flag.Duration("within", 2*time.Second, "processor time that the node may take for a request")
+// make extremes allows two seconds. The default is for a run beside all other tests, where shared caches make the same work take longer.
+var within = flag.Duration("within", 5*time.Second, "processor time that the node may take for a request")
 
 const (
 	wide      = 100_000 // bytes of a long element
