@@ -39,6 +39,13 @@ func (c *chunk) first() Revision { return Revision{c.main, c.sub} }
 // allDead reports whether nothing in the chunk is needed any more.
 func (c *chunk) allDead() bool { return bits.OnesCount64(c.dead) == int(c.n) }
 
+// above returns 1 if the chunk begins above rev, else 0.
+func (c *chunk) above(rev Revision) int {
+	_, borrow := bits.Sub64(uint64(rev.Sub), uint64(c.sub), 0)
+	_, borrow = bits.Sub64(rev.Main, c.main, borrow)
+	return int(borrow)
+}
+
 // place returns the number of the record of that revision, or -1 if the chunk does not have it.
 //
 //	3-7 3-8 4-0 4-1 5-0   has the news 00101, read from the right; 4-1 is one behind the first bit that is set
@@ -46,6 +53,9 @@ func (c *chunk) place(rev Revision) int {
 	up := rev.Main - c.main
 	if up > uint64(bits.OnesCount64(c.news)) {
 		return -1
+	}
+	if up > 0 && rev.Sub == 0 && c.news == 1<<c.n-2 { // as a rule each record has a main revision of its own
+		return int(up)
 	}
 	left, start, sub := c.news, 0, rev.Sub
 	if up == 0 {

@@ -51,19 +51,15 @@ func (q *chunks) push(c chunk) {
 
 // find returns the chunk that holds the record of a revision, and the chunk's number. It returns nil if the record is in no chunk.
 func (q *chunks) find(rev Revision) (*chunk, int) {
-	low, high := 0, q.list.len // the last chunk that does not begin above rev is in front of high
-	for low < high {
-		mid := (low + high) / 2
-		if c := q.list.ref(mid); c.main > rev.Main || c.main == rev.Main && c.sub > rev.Sub {
-			high = mid
-		} else {
-			low = mid + 1
-		}
-	}
-	if low == 0 {
+	if q.list.len == 0 || q.list.ref(0).above(rev) == 1 {
 		return nil, 0
 	}
-	c := q.list.ref(low - 1)
+	// A search for the last chunk that does not begin above rev. It has no branch on the data, as the processor would guess half of them wrong.
+	low := 0
+	for n := q.list.len; n > 1; n -= n >> 1 {
+		low += n >> 1 & (q.list.ref(low+n>>1).above(rev) - 1)
+	}
+	c := q.list.ref(low)
 	i := c.place(rev)
 	if i < 0 {
 		return nil, 0

@@ -37,7 +37,10 @@ func (tx *Tx) CompactStep(max int) (done int) {
 		panic("mvcc: compaction in a transaction that may be undone")
 	}
 	s, b := tx.s, tx.b
-	for done < max && s.duePast() {
+	for ahead := 0; done < max && s.duePast(); ahead-- {
+		if ahead == 0 {
+			ahead = s.prefetchOwners()
+		}
 		if n := b.emptyCut(s.pasts.at(0), max-done); n > 0 {
 			done += n
 			continue

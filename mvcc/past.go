@@ -180,8 +180,8 @@ func (q *queue[T]) at(i int) T {
 
 // ref returns a pointer to the i-th element, which is valid until the element is popped.
 func (q *queue[T]) ref(i int) *T {
-	i += q.head
-	return &q.chunks[i/queueChunk][i%queueChunk]
+	at := uint(i + q.head)
+	return &q.chunks[at/queueChunk][at%queueChunk]
 }
 
 func (q *queue[T]) pop() T {

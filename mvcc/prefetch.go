@@ -1,6 +1,10 @@
 package mvcc
 
-import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
+import (
+	"runtime"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
+)
 
 // PrefetchMax is how many keys one call of Prefetch can take.
 const PrefetchMax = 32
@@ -60,6 +64,7 @@ func (v View) PrefetchWrites(p *Prefetcher, ks Keyspace, keys [][]byte) {
 			p.pasts[PrefetchMax+i] = v.s.past(k.past)
 		}
 	}
+	p.readPasts() // apart from the next loop, whose branches would make each read wait for the one before
 	for i, next := range p.pasts {
 		if next == nil {
 			continue
@@ -68,9 +73,14 @@ func (v View) PrefetchWrites(p *Prefetcher, ks Keyspace, keys [][]byte) {
 			p.pasts[i] = v.s.past(next.jump)
 		}
 	}
-	for _, over := range p.pasts {
-		if over != nil {
-			p.sink += uint64(over.rank)
+	p.readPasts()
+}
+
+// readPasts reads both ends of each past, which may lie in two lines of the cache.
+func (p *Prefetcher) readPasts() {
+	for _, old := range &p.pasts {
+		if old != nil {
+			p.sink += old.toMain + uint64(old.rank)
 		}
 	}
 }
@@ -126,4 +136,22 @@ func (p *Prefetcher) find(s *Store, n int) {
 			p.sink += c.modMain + uint64(c.flags)
 		}
 	}
+}
+
+// prefetchOwners brings the cells of the oldest pasts into the processor's caches, since freePast reads them. It returns for how many pasts.
+func (x *index) prefetchOwners() int {
+	var cells [PrefetchMax]*cell
+	n, sink := min(x.pasts.len, len(cells)), uint32(0)
+	for i := range n {
+		if p := x.past(x.pasts.at(i)); p.flags&pastElement == 0 {
+			cells[i] = x.cell(p.owner)
+		}
+	}
+	for _, c := range cells[:n] {
+		if c != nil {
+			sink += c.past
+		}
+	}
+	runtime.KeepAlive(sink)
+	return n
 }
