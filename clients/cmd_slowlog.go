@@ -9,7 +9,6 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -46,51 +45,27 @@ func slowlogCommands() []sessionCommand {
 }
 
 func slowlogGet(s *Session, args [][]byte) resp.Value {
-	count := slowlogGetDefault
-	switch len(args) {
-	case 2:
-	case 3:
-		n, ok := keyspace.ParseInt(args[2])
-		if !ok || n < -1 {
-			return resp.Error("ERR count should be greater than or equal to -1")
-		}
-		if count = int(n); n == -1 {
-			count = s.svc.stats.Slow.Len()
-		}
-	default:
+	if len(args) > 3 {
 		return argv.WrongSubcommand("SLOWLOG", args[1])
 	}
-	entries := s.svc.stats.Slow.Newest(count)
-	list := make([]resp.Value, len(entries))
-	for i, e := range entries {
-		argv := make([]resp.Value, len(e.Args))
-		for j, a := range e.Args {
-			argv[j] = resp.Bulk(a)
-		}
-		list[i] = resp.Array(resp.Int(e.ID), resp.Int(e.At.Unix()), resp.Int(e.Nanos/1000), resp.Array(argv...),
-			resp.BulkString(e.Client), resp.BulkString(e.Name))
-	}
-	return resp.Array(list...)
+	return logEntries(&s.svc.stats.Slow, args)
 }
 
-func slowlogLen(s *Session, _ [][]byte) resp.Value { return resp.Int(int64(s.svc.stats.Slow.Len())) }
+func slowlogLen(s *Session, args [][]byte) resp.Value { return logLength(&s.svc.stats.Slow, args) }
 
-func slowlogReset(s *Session, _ [][]byte) resp.Value {
-	s.svc.stats.Slow.Reset()
-	return resp.OK()
-}
+func slowlogReset(s *Session, args [][]byte) resp.Value { return logReset(&s.svc.stats.Slow, args) }
 
-// noteSlow adds a command to the slow log, with its secrets hidden. It skips AUTH and HELLO, which carry passwords, and EXEC, since the commands of a transaction
+// noteCommand adds a command to a log, with its secrets hidden. It skips AUTH and HELLO, which carry passwords, and EXEC, since the commands of a transaction
 // are noted one by one. If args is empty, it notes the command's name alone.
-func (svc *Service) noteSlow(s *Session, e *entry, args [][]byte, nanos int64) {
+func (s *Session) noteCommand(log *diagnostics.CommandLog, e *entry, args [][]byte, cost int64) {
 	if e.Flags&command.SkipSlowlog != 0 {
 		return
 	}
 	if len(args) == 0 {
 		args = bytes.Split([]byte(e.name), []byte("|"))
 	}
-	svc.stats.Slow.Note(diagnostics.SlowCommand{
-		At: time.Now(), Nanos: nanos, Args: redact(svc.conf, e, args),
+	log.Note(diagnostics.LoggedCommand{
+		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args),
 		Client: s.info.remote, Name: loaded(s.info.name.Load(), ""),
 	})
 }

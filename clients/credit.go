@@ -18,7 +18,12 @@ func (s *Session) clientName() string {
 	if user := s.info.user.Load(); user != nil && *user != acl.Default {
 		return keyspace.ClientName(*user)
 	}
-	host := s.info.remote
+	return s.info.host
+}
+
+// hostOf returns an address without its port, as the name of a client.
+func hostOf(address string) string {
+	host := address
 	if port := strings.LastIndexByte(host, ':'); port >= 0 {
 		host = host[:port]
 	}

@@ -66,6 +66,9 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if stats := svc.stats.Slots.Load(); stats != nil {
 		s.countRequest(stats, e, args)
 	}
+	if svc.weighs(&svc.largeRequests, s.loop.parsed) {
+		s.noteSize(&svc.largeRequests, e, args, s.loop.parsed)
+	}
 	if e.RunsScript() {
 		if r := s.refusal(); !r.IsNone() {
 			args[0] = []byte(e.Short(!bytes.HasPrefix(r.Text(), []byte("OOM"))))
@@ -134,7 +137,7 @@ func (s *Session) route(e *entry, args [][]byte) {
 			return
 		}
 		s.svc.account(s, e, args, s.svc.mono()-start, v.IsError())
-		s.reply(v)
+		s.replyTo(e, args, v)
 	}
 }
 

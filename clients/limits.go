@@ -39,7 +39,9 @@ func (svc *Service) applyConf([]string) {
 		Output:  view.OutputLimit("normal"),
 		PubSub:  view.OutputLimit("pubsub"),
 	})
-	svc.stats.Slow.Configure(time.Duration(view.Int("slowlog-log-slower-than"))*time.Microsecond, view.Int("slowlog-max-len"))
+	svc.stats.Slow.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
+	svc.largeRequests.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
+	svc.largeReplies.Configure(view.Int("commandlog-reply-larger-than"), view.Int("commandlog-large-reply-max-len"))
 	svc.evictClients(svc.clientMemory.setLimit(clientsMemory(view), svc.memory/lastResortShare), nil)
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))

@@ -40,6 +40,7 @@ type loop struct {
 	stage        stage
 	last         *entry // the command that was looked up last,
 	lastName     []byte // and what its client called it
+	parsed       int    // bytes of the request that is being dispatched
 	tally        tally
 	spares       spares
 	idler        idler

@@ -32,6 +32,7 @@ func (s *Session) Peer() Peer {
 type clientInfo struct {
 	id       uint64
 	remote   string
+	host     string // of remote, as the log keeps it
 	local    string
 	kind     transportKind
 	fd       int

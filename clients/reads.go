@@ -34,6 +34,7 @@ type readOp struct {
 	kept    *keyspace.KeptKeys // instead of late: the keys as they were at its place
 	counted bool               // it is in the statistics already, with its transaction
 	raw     []byte             // if ready: the reply
+	given   int                // bytes of a long reply that went in front of its last piece
 	ready   bool               // there is nothing to read: the reply only keeps its place between others
 	owned   bool               // raw is a piece of a transaction's reply, and need not be copied
 	// then is called with the reply on the session's loop, and must copy the parts that it keeps. If it returns true, the client does not get the reply.
@@ -316,7 +317,11 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 		} else {
 			s.out = v.Append(s.room(), s.protoOf(op))
 		}
-		s.replied(len(s.out) - before)
+		size := len(s.out) - before
+		if s.svc.weighs(&s.svc.largeReplies, op.given+size) {
+			s.noteSize(&s.svc.largeReplies, op.entry, op.args, op.given+size)
+		}
+		s.replied(size)
 	}
 	s.loop.touch(s)
 }

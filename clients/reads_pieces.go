@@ -19,6 +19,7 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 		s.out = nil
 		for _, piece := range reply[:last] {
 			s.long.Give(piece)
+			op.given += len(piece)
 		}
 		s.window.replied(s.long.Len())
 		s.checkOutput()

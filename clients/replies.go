@@ -109,6 +109,9 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 		}
 	} else if op.Spec != nil {
 		l.accountWrite(s, op, len(reply) > 0 && reply[0] == '-')
+		if l.svc.weighs(&l.svc.largeReplies, len(reply)) {
+			s.noteSize(&l.svc.largeReplies, l.tally.entry, op.Args, len(reply))
+		}
 		if stats := l.svc.stats.Slots.Load(); stats != nil {
 			countReply(stats, op.Spec, op.Args, l.svc.writer.ApplyTime(), len(reply))
 		}

@@ -35,7 +35,7 @@ func (w scriptWitness) Called(spec *command.Spec, db uint32, argv [][]byte, step
 		e.stats.Failed.Add(1)
 	}
 	if svc.stats.Slow.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
-		svc.stats.Slow.Note(diagnostics.SlowCommand{At: time.Now(), Nanos: nanos, Args: argv, Client: noClient})
+		svc.stats.Slow.Note(diagnostics.LoggedCommand{At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Client: noClient})
 	}
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return

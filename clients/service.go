@@ -91,6 +91,9 @@ type Service struct {
 	latency    diagnostics.Latency
 	histograms atomic.Bool // whether latency-tracking is on
 
+	largeRequests, largeReplies diagnostics.CommandLog
+	hot                         hotKeys
+
 	monitors monitors
 	hub      hub
 	changes  *watch.Log

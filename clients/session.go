@@ -104,7 +104,7 @@ func (l *loop) newSession(conn transport) *Session {
 	s.mutedMe.s = s
 	s.info.id = l.svc.nextClient.Add(1)
 	s.info.remote, s.info.local, s.info.kind = conn.Remote(), conn.Local(), conn.Kind()
-	s.info.fd = fdOf(conn)
+	s.info.fd, s.info.host = fdOf(conn), hostOf(s.info.remote)
 	s.info.created = time.Now()
 	s.info.lastUsed.Store(l.svc.mono())
 	s.info.multi.Store(-1)
@@ -203,7 +203,7 @@ func (s *Session) parse(b []byte) int {
 		if n == 0 {
 			break
 		}
-		if len(args) > 0 && !s.dispatch(args) {
+		if s.loop.parsed = n; len(args) > 0 && !s.dispatch(args) {
 			break // parked before this command; it is parsed again
 		}
 		if s.cache != nil && len(args) > 0 {
@@ -269,11 +269,12 @@ func (s *Session) finish(v resp.Value) {
 		return
 	}
 	s.waiting = false
+	late := s.late
 	s.accountLate(v)
 	if s.exec != nil {
 		s.slotDone(v)
 	} else {
-		s.reply(v)
+		s.replyTo(late.entry, late.args, v)
 	}
 	s.resume()
 }

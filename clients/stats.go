@@ -14,8 +14,8 @@ func (svc *Service) account(s *Session, e *entry, args [][]byte, nanos int64, fa
 	if failed {
 		e.stats.Failed.Add(1)
 	}
-	if svc.stats.Slow.Wants(nanos) {
-		svc.noteSlow(s, e, args, nanos)
+	if svc.weighs(&svc.stats.Slow, int(nanos)) {
+		s.noteTime(e, args, nanos)
 	}
 }
 
@@ -56,8 +56,8 @@ func (l *loop) accountWrite(s *Session, op *sm.LocalOp, failed bool) {
 	if failed {
 		t.failed++
 	}
-	if t.entry != nil && l.svc.stats.Slow.Wants(t.nanos) {
-		l.svc.noteSlow(s, t.entry, op.Args, t.nanos)
+	if t.entry != nil && l.svc.weighs(&l.svc.stats.Slow, int(t.nanos)) {
+		s.noteTime(t.entry, op.Args, t.nanos)
 	}
 }
 

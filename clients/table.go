@@ -23,7 +23,7 @@ type (
 // ownCommands returns the declarations of the session commands that this package answers itself.
 func ownCommands() []sessionCommand {
 	return slices.Concat(connectionCommands(), transactions(), revisionCommands(), clientCommands(), pubsubCommands(), introspection(),
-		slowlogCommands(), latencyCommands(), migrateCommands(), syncCommands(), monitorCommands(), aclCommands())
+		slowlogCommands(), commandLogCommands(), hotKeysCommands(), latencyCommands(), migrateCommands(), syncCommands(), monitorCommands(), aclCommands())
 }
 
 // entry is one command as this server runs it.

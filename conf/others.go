@@ -22,10 +22,7 @@ type elsewhere struct {
 	why   string
 }
 
-const (
-	whyNewer      = "It tunes a part of the other server that is not here."
-	whyCommandLog = "Large requests and replies are not logged; slow commands are, see slowlog-log-slower-than."
-)
+const whyNewer = "It tunes a part of the other server that is not here."
 
 // laterDirectives are those that Redis has had since 7.2, and those that only Valkey or KeyDB have.
 func laterDirectives() map[string]elsewhere {
@@ -39,10 +36,6 @@ func laterDirectives() map[string]elsewhere {
 		"dual-channel-replication-enabled":  {"no", whyReplication},
 		"repl-mptcp":                        {"no", whyReplication},
 		"replica-full-sync-buffer-limit":    {"256mb", whyReplication},
-		"commandlog-request-larger-than":    {"1048576", whyCommandLog},
-		"commandlog-large-request-max-len":  {"128", whyCommandLog},
-		"commandlog-reply-larger-than":      {"1048576", whyCommandLog},
-		"commandlog-large-reply-max-len":    {"128", whyCommandLog},
 		"availability-zone":                 {"", whyNewer},
 		"events-per-io-thread":              {"2", whyNewer},
 		"prefetch-batch-max-size":           {"16", whyNewer},

@@ -32,6 +32,7 @@ type Space struct {
 	Databases uint32       // number of databases, the same on every replica; changes only under the store's lock
 
 	Expired uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
+	Dropped uint64 // collections deleted, likewise. Compaction frees their elements later
 	Evicted uint64 // and those evicted for maxmemory
 
 	Uses *Uses // of keys, as this node counts them; nil means Redis' defaults

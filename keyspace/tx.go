@@ -222,11 +222,17 @@ func (tx *Tx) Changes() []mvcc.Change { return tx.mv.Changes() }
 // Commit makes the request's changes one main revision and updates the deadlines. A request without changes takes no revision.
 func (tx *Tx) Commit() (main uint64, changed bool) {
 	tx.track()
-	for i := range tx.mv.Changes() {
-		if tx.mv.Changes()[i].Kind == mvcc.ChangeBind {
-			tx.space.dropUnbound()
-			break
+	changes, binds := tx.mv.Changes(), false
+	for i := range changes {
+		switch c := &changes[i]; {
+		case c.Kind == mvcc.ChangeBind:
+			binds = true
+		case c.Kind == mvcc.ChangeDelete && c.Old.Type.HasElements():
+			tx.space.Dropped++
 		}
+	}
+	if binds {
+		tx.space.dropUnbound()
 	}
 	if tx.configured {
 		tx.batch.SetMeta(configRow, appendConfig(nil, tx.space.Config()))

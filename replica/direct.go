@@ -78,3 +78,6 @@ func sendFunc(user dragonboat.INodeUser) (*func(raftpb.Message), bool) {
 
 // Messages counts the messages from other members.
 func (r *Replica) Messages() int64 { return r.wire.Received() }
+
+// Bytes returns how many bytes this node has received from the other members, and sent to them.
+func (r *Replica) Bytes() (in, out int64) { return r.wire.Bytes() }

@@ -1,7 +1,7 @@
 // Package replica is this node's member of the Raft group. It carries bytes: it hands batches to the log, passes committed entries to a state
 // machine, and tells readers when they may read. Only the machine knows the meaning of the bytes.
 //
-// Below it is dragonboat. No other package of the program uses that library, so that it can be replaced.
+// Below it is dragonboat. Only this package, its log and its transport use that library, so that it can be replaced.
 //
 //	machine := ...                         // Machine: decodes entries, applies them
 //	rep, err := replica.Open(replica.Options{Machine: machine, ...})

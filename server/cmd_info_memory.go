@@ -124,6 +124,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("mem_allocator", "go")
 	w.field("active_defrag_running", 0)
 	w.field("lazyfree_pending_objects", 0)
+	w.field("lazyfreed_objects", sinceReset(srv.droppedCollections(), &srv.stats.DroppedBefore))
 }
 
 func ratio(a, b int64) float64 {

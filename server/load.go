@@ -1,6 +1,10 @@
 package server
 
-import "github.com/redoubt-db/redoubt/internal/diagnostics"
+import (
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+)
 
 // Traffic counts the work of a node since its start.
 type Traffic struct {
@@ -21,7 +25,10 @@ func (srv *Server) Traffic() Traffic {
 // noteLoad samples the counters from which INFO computes rates and the web console draws charts. It is called once a second.
 func (srv *Server) noteLoad() {
 	st := &srv.stats
-	srv.rates.Note(diagnostics.Traffic{At: srv.mono(), Commands: st.Commands.Load(), Input: st.InputBytes.Load(), Output: st.OutputBytes.Load()})
+	from, to := srv.replica.Bytes()
+	srv.rates.Note(diagnostics.Traffic{
+		At: srv.mono(), Commands: st.Commands.Load(), Input: st.InputBytes.Load(), Output: st.OutputBytes.Load(), FromMembers: from, ToMembers: to,
+	})
 	if srv.figures.Due() {
 		counts := srv.writer.Batcher.Counts()
 		srv.figures.Note(diagnostics.Load{
@@ -35,6 +42,7 @@ func (srv *Server) resetStats() {
 	srv.stats.Reset()
 	srv.stats.ExpiredBefore.Store(srv.expiredKeys())
 	srv.stats.EvictedBefore.Store(srv.evictedKeys())
+	srv.stats.DroppedBefore.Store(srv.droppedCollections())
 	srv.machine.Lookups.Reset()
 }
 
@@ -55,3 +63,15 @@ func (srv *Server) evictedKeys() uint64 {
 	}
 	return srv.machine.Space().Evicted
 }
+
+// droppedCollections returns how many collections were deleted since the process started.
+func (srv *Server) droppedCollections() uint64 {
+	defer srv.machine.RUnlock()
+	if !srv.machine.RLock() {
+		return 0
+	}
+	return srv.machine.Space().Dropped
+}
+
+// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. A snapshot makes such a counter begin anew.
+func sinceReset(now uint64, before *atomic.Uint64) uint64 { return now - min(now, before.Load()) }

@@ -18,10 +18,12 @@ type Traffic struct {
 	Commands int64
 	Input    int64 // bytes
 	Output   int64 // bytes
+
+	FromMembers, ToMembers int64 // bytes
 }
 
-// PerSecond is the average traffic per second. Input and Output are in bytes.
-type PerSecond struct{ Commands, Input, Output float64 }
+// PerSecond is the average traffic per second. All but Commands are in bytes.
+type PerSecond struct{ Commands, Input, Output, FromMembers, ToMembers float64 }
 
 // Note adds a sample. The caller calls it once a second.
 func (r *Rates) Note(t Traffic) {
@@ -51,5 +53,8 @@ func (r *Rates) Now() PerSecond {
 		Commands: float64(last.Commands-first.Commands) / span,
 		Input:    float64(last.Input-first.Input) / span,
 		Output:   float64(last.Output-first.Output) / span,
+
+		FromMembers: float64(last.FromMembers-first.FromMembers) / span,
+		ToMembers:   float64(last.ToMembers-first.ToMembers) / span,
 	}
 }

@@ -26,9 +26,11 @@ type Stats struct {
 	ErrorReplies        atomic.Int64
 	ExpiredBefore       atomic.Uint64 // the state machine's count of expired keys at the last CONFIG RESETSTAT
 	EvictedBefore       atomic.Uint64 // the same for evicted keys
+	DroppedBefore       atomic.Uint64 // and for deleted collections
+	ReadsBefore         atomic.Int64  // Reads at that time; Reads itself never falls
 
 	ByCommand      []*CommandStats // sorted by name; fixed before clients are served
-	Slow           SlowLog
+	Slow           CommandLog
 	WrongPasswords WrongPasswords
 
 	mu     sync.Mutex       // guards errors
@@ -82,6 +84,7 @@ func (st *Stats) Reset() {
 	st.mu.Lock()
 	st.errors = nil
 	st.mu.Unlock()
+	st.ReadsBefore.Store(st.Reads.Load())
 	for _, c := range st.ByCommand {
 		c.Calls.Store(0)
 		c.Nanos.Store(0)

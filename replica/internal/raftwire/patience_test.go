@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,7 +80,7 @@ func TestSlowReceiver(t *testing.T) {
 						<-time.After(c.every)
 					}
 				}()
-				m := &messages{outgoing: outgoing{conn: here, end: func() bool { return true }}, direct: &direct{}}
+				m := &messages{outgoing: outgoing{conn: here, sent: new(atomic.Int64), end: func() bool { return true }}, direct: &direct{}}
 				start := time.Now()
 				err := m.SendMessageBatch(batchOf(5 * writePiece))
 				if took := time.Since(start); !errors.Is(err, c.want) || err != nil && (took < writeMax-writeRenew || took > writeMax) {
@@ -97,7 +98,7 @@ func TestSlowReceiver(t *testing.T) {
 func TestDeadlinesAreRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
-		m := &messages{outgoing: outgoing{conn: here, end: func() bool { return true }}, direct: &direct{}}
+		m := &messages{outgoing: outgoing{conn: here, sent: new(atomic.Int64), end: func() bool { return true }}, direct: &direct{}}
 		go func() {
 			for range 3 {
 				_ = m.SendMessageBatch(batchOf(10))

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -23,6 +24,7 @@ const (
 // outgoing writes frames to another node. It is used by one goroutine.
 type outgoing struct {
 	conn      net.Conn
+	sent      *atomic.Int64 // counts the bytes of frames
 	encrypted bool
 	end       func() bool // stops watching the context that conn was made with
 	buf       []byte
@@ -96,6 +98,7 @@ func (o *outgoing) frame(method uint16, m pb.Marshaler, size int) ([]byte, error
 		h.crc = crc32.ChecksumIEEE(frame[headerSize:])
 	}
 	h.put(frame)
+	o.sent.Add(int64(len(frame)))
 	if cap(o.buf) > bufferKeep {
 		o.buf = nil
 	}

@@ -72,6 +72,7 @@ type Transport struct {
 	refused  refusals
 	direct   direct
 	received atomic.Int64
+	in, out  atomic.Int64 // bytes of frames
 }
 
 var (
@@ -234,6 +235,9 @@ func (t *Transport) serve(conn net.Conn) error {
 	}
 }
 
+// Bytes returns how many bytes of messages and snapshots were received and sent.
+func (t *Transport) Bytes() (in, out int64) { return t.in.Load(), t.out.Load() }
+
 // Received returns the number of messages received.
 func (t *Transport) Received() int64 { return t.received.Load() }
 
@@ -246,6 +250,7 @@ type late struct {
 
 // receive delivers one payload, and reports whether to read the next.
 func (t *Transport) receive(method uint16, payload []byte, late *late) (more bool, err error) {
+	t.in.Add(int64(headerSize + len(payload)))
 	if method == methodMessages {
 		batch, err := decodeMessages(payload)
 		if err != nil {
@@ -299,7 +304,7 @@ func (t *Transport) connect(ctx context.Context, target string) (outgoing, error
 	if err := tune(conn); err != nil {
 		return outgoing{}, errors.Join(err, conn.Close())
 	}
-	o := outgoing{conn: conn, encrypted: config != nil, end: context.AfterFunc(ctx, func() { _ = conn.Close() })}
+	o := outgoing{conn: conn, sent: &t.out, encrypted: config != nil, end: context.AfterFunc(ctx, func() { _ = conn.Close() })}
 	if config != nil {
 		if o.conn, err = secure(ctx, conn, config); err != nil {
 			o.close()

@@ -17,42 +17,42 @@ const (
 	ArgumentMax = 128
 )
 
-// SlowLog keeps the commands that took longer than a threshold.
-type SlowLog struct {
-	threshold atomic.Int64 // nanoseconds; a negative threshold turns the log off
+// CommandLog keeps the commands that reached a threshold: of nanoseconds in the slow log, of bytes in the logs of large requests and replies.
+type CommandLog struct {
+	threshold atomic.Int64 // a negative threshold turns the log off
 	most      atomic.Int64 // maximum number of entries
 
 	mu      sync.Mutex
-	entries []SlowCommand // a ring once it is full: the newest entry is just before index first
-	first   int           // index of the oldest entry
-	next    int64         // ID of the next entry
+	entries []LoggedCommand // a ring once it is full: the newest entry is just before index first
+	first   int             // index of the oldest entry
+	next    int64           // ID of the next entry
 }
 
-// SlowCommand is an entry of the slow log.
-type SlowCommand struct {
+// LoggedCommand is an entry of a CommandLog.
+type LoggedCommand struct {
 	ID     int64 // set by Note
 	At     time.Time
-	Nanos  int64 // how long the command took
+	Cost   int64 // as it is shown: microseconds or bytes
 	Args   [][]byte
 	Client string // address of the client
 	Name   string // connection name, as set with CLIENT SETNAME
 }
 
-// Configure sets how long a command must take to be logged, and how many entries are kept. A negative threshold turns the log off.
-func (l *SlowLog) Configure(threshold time.Duration, most int64) {
-	l.threshold.Store(int64(threshold))
+// Configure sets the threshold, and how many entries are kept. A negative threshold turns the log off.
+func (l *CommandLog) Configure(threshold, most int64) {
+	l.threshold.Store(threshold)
 	l.most.Store(most)
 }
 
-// Wants reports whether a command that took this many nanoseconds is to be logged.
-func (l *SlowLog) Wants(nanos int64) bool {
+// Wants reports whether a command of this many nanoseconds or bytes is to be logged.
+func (l *CommandLog) Wants(n int64) bool {
 	t := l.threshold.Load()
-	return t >= 0 && nanos >= t
+	return t >= 0 && n >= t
 }
 
 // KeepsWrites reports whether the server must keep a copy of each write's arguments until the write is applied. The slow log needs the copy, since
 // otherwise only the entry in the Raft log has the arguments. KeepsWrites is true if the threshold is so low that many writes may reach it.
-func (l *SlowLog) KeepsWrites() bool {
+func (l *CommandLog) KeepsWrites() bool {
 	t := l.threshold.Load()
 	return t >= 0 && t < slowWritesBelow
 }
@@ -62,7 +62,7 @@ func (l *SlowLog) KeepsWrites() bool {
 const slowWritesBelow = int64(time.Millisecond)
 
 // Note adds a command. It copies the arguments, so the caller may reuse them.
-func (l *SlowLog) Note(c SlowCommand) {
+func (l *CommandLog) Note(c LoggedCommand) {
 	c.Args = trimmed(c.Args)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,11 +82,11 @@ func (l *SlowLog) Note(c SlowCommand) {
 
 // fit drops the oldest entries beyond limit. Unless the ring has exactly limit entries, fit also moves the oldest entry to index 0, so that Note can
 // append.
-func (l *SlowLog) fit(limit int) {
+func (l *CommandLog) fit(limit int) {
 	if len(l.entries) == limit || len(l.entries) < limit && l.first == 0 {
 		return
 	}
-	ordered := append(append([]SlowCommand(nil), l.entries[l.first:]...), l.entries[:l.first]...)
+	ordered := append(append([]LoggedCommand(nil), l.entries[l.first:]...), l.entries[:l.first]...)
 	if len(ordered) > limit {
 		ordered = ordered[len(ordered)-limit:]
 	}
@@ -94,11 +94,11 @@ func (l *SlowLog) fit(limit int) {
 }
 
 // Newest returns up to count entries, the newest first.
-func (l *SlowLog) Newest(count int) []SlowCommand {
+func (l *CommandLog) Newest(count int) []LoggedCommand {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	count = max(0, min(count, len(l.entries)))
-	list := make([]SlowCommand, count)
+	list := make([]LoggedCommand, count)
 	for i := range list {
 		list[i] = l.entries[(l.first+len(l.entries)-1-i)%len(l.entries)]
 	}
@@ -106,14 +106,14 @@ func (l *SlowLog) Newest(count int) []SlowCommand {
 }
 
 // Len returns the number of entries.
-func (l *SlowLog) Len() int {
+func (l *CommandLog) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.entries)
 }
 
 // Reset deletes all entries. New entries continue the sequence of IDs.
-func (l *SlowLog) Reset() {
+func (l *CommandLog) Reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entries, l.first = nil, 0

@@ -1,0 +1,109 @@
+package clients
+
+import (
+	"math"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// commandLogCommands declares COMMANDLOG of Valkey. It shows the slow log, and two more logs of the same form.
+func commandLogCommands() []sessionCommand {
+	const kinds = "<SLOW | LARGE-REQUEST | LARGE-REPLY>"
+	one := func(name, syntax, summary string, args int, f func(*diagnostics.CommandLog, [][]byte) resp.Value, tips ...string) sessionCommand {
+		c := declare.Node(name, syntax, summary, "8.1.0", command.Exactly(args), command.Admin|declare.Anytime, 0, onCommandLog(f))
+		c.Tips = append([]string{"request_policy:all_nodes"}, tips...)
+		return c
+	}
+	return []sessionCommand{declare.Node("COMMANDLOG", "", "A container for the logs of slow commands, large requests and large replies.", "8.1.0", command.AtLeast(2), 0, 0, nil,
+		one("GET", "count "+kinds, "Returns the newest entries of a log.", 4, logEntries, "nondeterministic_output"),
+		one("LEN", kinds, "Returns the number of entries of a log.", 3, logLength, "response_policy:agg_sum", "nondeterministic_output"),
+		one("RESET", kinds, "Empties a log.", 3, logReset, "response_policy:all_succeeded"),
+		declare.Help[*Session]("8.1.0", "COMMANDLOG", 0,
+			"GET <count> "+kinds, "    Return the newest entries, or all for -1: id, time, microseconds or bytes, arguments, address and name of the client.",
+			"LEN "+kinds, "    Return the number of entries.",
+			"RESET "+kinds, "    Empty the log."),
+	)}
+}
+
+// onCommandLog returns a handler that calls f with the log that the last argument names.
+func onCommandLog(f func(*diagnostics.CommandLog, [][]byte) resp.Value) run {
+	return func(s *Session, args [][]byte) resp.Value {
+		switch kind := args[len(args)-1]; {
+		case argv.Is(kind, "SLOW"):
+			return f(&s.svc.stats.Slow, args)
+		case argv.Is(kind, "LARGE-REQUEST"):
+			return f(&s.svc.largeRequests, args)
+		case argv.Is(kind, "LARGE-REPLY"):
+			return f(&s.svc.largeReplies, args)
+		}
+		return resp.Error("ERR type should be one of the following: slow, large-request, large-reply")
+	}
+}
+
+// logEntries returns the newest entries of a log. args[2] says how many, if it is there.
+func logEntries(log *diagnostics.CommandLog, args [][]byte) resp.Value {
+	count := slowlogGetDefault
+	if len(args) > 2 {
+		n, err := numberIn(args[2], -1, math.MaxInt, "ERR count should be greater than or equal to -1")
+		if err != nil {
+			return command.ErrorReply(err)
+		}
+		if count = int(n); n == -1 {
+			count = log.Len()
+		}
+	}
+	var list []resp.Value
+	for _, e := range log.Newest(count) {
+		words := make([]resp.Value, len(e.Args))
+		for i, a := range e.Args {
+			words[i] = resp.Bulk(a)
+		}
+		list = append(list, resp.Array(resp.Int(e.ID), resp.Int(e.At.Unix()), resp.Int(e.Cost), resp.Array(words...), resp.BulkString(e.Client), resp.BulkString(e.Name)))
+	}
+	return resp.Array(list...)
+}
+
+func logLength(log *diagnostics.CommandLog, _ [][]byte) resp.Value { return resp.Int(int64(log.Len())) }
+
+func logReset(log *diagnostics.CommandLog, _ [][]byte) resp.Value {
+	log.Reset()
+	return resp.OK()
+}
+
+// weighs reports whether a size has to be passed to noteSize, or a time to noteTime.
+func (svc *Service) weighs(log *diagnostics.CommandLog, n int) bool {
+	return log.Wants(int64(n)) || svc.hot.running.Load() != nil
+}
+
+// noteSize counts the bytes of a request or of a reply, for one of the two logs and for HOTKEYS. e is nil if the bytes are of no command.
+func (s *Session) noteSize(log *diagnostics.CommandLog, e *entry, args [][]byte, size int) {
+	if e == nil {
+		return
+	}
+	if log.Wants(int64(size)) {
+		s.noteCommand(log, e, args, int64(size))
+	}
+	s.svc.hot.add(diagnostics.Net, int64(size), e, args)
+}
+
+// noteTime counts the time of a command, for the slow log and for HOTKEYS.
+func (s *Session) noteTime(e *entry, args [][]byte, nanos int64) {
+	if log := &s.svc.stats.Slow; log.Wants(nanos) {
+		s.noteCommand(log, e, args, nanos/int64(time.Microsecond))
+	}
+	s.svc.hot.add(diagnostics.Time, nanos, e, args)
+}
+
+// replyTo is reply, and also counts the bytes. A reply that has to wait behind others is not counted.
+func (s *Session) replyTo(e *entry, args [][]byte, v resp.Value) {
+	before := len(s.out)
+	s.reply(v)
+	if size := len(s.out) - before; size > 0 && s.svc.weighs(&s.svc.largeReplies, size) {
+		s.noteSize(&s.svc.largeReplies, e, args, size)
+	}
+}

@@ -1,0 +1,199 @@
+package clients
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// Limits of HOTKEYS START, as in Redis.
+const (
+	hotCountDefault = 10
+	hotCountMax     = 64
+	hotSecondsMax   = 1_000_000
+)
+
+func hotKeysCommands() []sessionCommand {
+	one := func(name, syntax, summary string, arity command.Arity, f run) sessionCommand {
+		return declare.Hinted("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
+	}
+	const options = "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot [slot ...]]"
+	return []sessionCommand{declare.Node("HOTKEYS", "", "A container for commands that find the keys on which this node's clients spend most.", "8.6.0", command.AtLeast(2), 0, 0, nil,
+		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), hotStart),
+		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), hotStop),
+		declare.Hinted("response_policy:special", declare.Hinted("nondeterministic_output", one("GET", "", "Returns the results so far.", command.Exactly(2), hotGet))),
+		one("RESET", "", "Drops the results.", command.Exactly(2), hotReset),
+		declare.Help[*Session]("8.6.0", "HOTKEYS", 0,
+			"START "+options, "    Begin to add up the time (CPU) and the bytes (NET) of commands by key. GET shows the first k keys, 10 by default.",
+			"STOP", "    End the search, and keep its results.",
+			"GET", "    Return the results so far.",
+			"RESET", "    Drop the results of a search that has ended."),
+	)}
+}
+
+// hotKeys is the state of HOTKEYS. Any goroutine may use it.
+type hotKeys struct {
+	running atomic.Pointer[diagnostics.HotKeys] // nil unless a search runs
+	last    atomic.Pointer[diagnostics.HotKeys] // the search that GET shows
+	timer   atomic.Pointer[time.Timer]          // ends a search with DURATION
+}
+
+// stop ends a search, and reports whether it was running.
+func (h *hotKeys) stop(search *diagnostics.HotKeys) bool {
+	stops := search != nil && h.running.CompareAndSwap(search, nil)
+	if stops {
+		search.Stop()
+	}
+	return stops
+}
+
+// add counts what a command has cost, if a search runs.
+func (h *hotKeys) add(m diagnostics.Metric, cost int64, e *entry, args [][]byte) {
+	search := h.running.Load()
+	if search == nil || !e.Arity.Allows(len(args)) { // a write that was staged before the search began has no args
+		return
+	}
+	if at := e.Keys.Positions(nil, args); len(at) > 0 {
+		search.Add(m, cost, slot.Of(args[at[0]]), args, at)
+	}
+}
+
+func hotStart(s *Session, args [][]byte) resp.Value {
+	o := hotOptions{HotOptions: diagnostics.HotOptions{Count: hotCountDefault, Sample: 1}}
+	if err := o.parse(args[2:], s.svc.conf.Bool("cluster-enabled")); err != nil {
+		return command.ErrorReply(err)
+	}
+	h, search := &s.svc.hot, diagnostics.StartHotKeys(o.HotOptions)
+	if !h.running.CompareAndSwap(nil, search) {
+		return resp.Error("ERR hotkey tracking session already in progress")
+	}
+	h.last.Store(search)
+	var timer *time.Timer
+	if o.seconds > 0 {
+		timer = time.AfterFunc(secondsOf(o.seconds), func() { h.stop(search) })
+	}
+	if old := h.timer.Swap(timer); old != nil {
+		old.Stop()
+	}
+	return resp.OK()
+}
+
+func hotStop(s *Session, _ [][]byte) resp.Value {
+	if h := &s.svc.hot; !h.stop(h.running.Load()) {
+		return resp.Null()
+	}
+	return resp.OK()
+}
+
+func hotGet(s *Session, _ [][]byte) resp.Value {
+	if search := s.svc.hot.last.Load(); search != nil {
+		return search.Value(slot.Count)
+	}
+	return resp.Null()
+}
+
+func hotReset(s *Session, _ [][]byte) resp.Value {
+	if s.svc.hot.running.Load() != nil {
+		return resp.Error("ERR hotkey tracking session in progress, stop tracking first")
+	}
+	s.svc.hot.last.Store(nil)
+	return resp.OK()
+}
+
+// hotOptions are the options of HOTKEYS START.
+type hotOptions struct {
+	diagnostics.HotOptions
+	seconds int64 // 0: until HOTKEYS STOP
+}
+
+func (o *hotOptions) parse(args [][]byte, cluster bool) error {
+	args, err := o.parseMetrics(args)
+	for err == nil && len(args) >= 2 {
+		option, value := args[0], args[1]
+		var n int64
+		switch args = args[2:]; {
+		case argv.Is(option, "COUNT"):
+			n, err = numberIn(value, 1, hotCountMax, "ERR COUNT must be between 1 and 64")
+			o.Count = int(n)
+		case argv.Is(option, "DURATION"):
+			o.seconds, err = numberIn(value, 1, hotSecondsMax, "ERR DURATION must be between 1 and 1000000")
+		case argv.Is(option, "SAMPLE"):
+			o.Sample, err = numberIn(value, 1, math.MaxInt32, "ERR SAMPLE ratio must be positive")
+		case !argv.Is(option, "SLOTS"):
+			err = command.Error(argv.ErrSyntax.Text())
+		case !cluster:
+			err = command.Error("ERR SLOTS parameter cannot be used in non-cluster mode")
+		default:
+			args, err = o.parseSlots(value, args)
+		}
+	}
+	if err == nil && len(args) > 0 {
+		return command.Error(argv.ErrSyntax.Text())
+	}
+	return err
+}
+
+func (o *hotOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) {
+	if len(args) < 2 || !argv.Is(args[0], "METRICS") {
+		return nil, command.Error("ERR METRICS parameter is required")
+	}
+	n, err := numberIn(args[1], 1, int64(diagnostics.Metrics), "ERR METRICS count must be > 0 and <= 2")
+	if err != nil {
+		return nil, err
+	}
+	if args = args[2:]; len(args) < int(n) {
+		return nil, command.Error("ERR METRICS count does not match number of metric types provided")
+	}
+	for _, word := range args[:n] {
+		for m, name := range [...]string{diagnostics.Time: "CPU", diagnostics.Net: "NET"} {
+			if argv.Is(word, name) && o.By[m] {
+				return nil, command.Error("ERR METRICS " + name + " defined more than once!")
+			}
+			o.By[m] = o.By[m] || argv.Is(word, name)
+		}
+	}
+	if !slices.Contains(o.By[:], true) {
+		return nil, command.Error("ERR METRICS no valid metrics passed. Supported: CPU|NET")
+	}
+	return args[n:], nil
+}
+
+func (o *hotOptions) parseSlots(count []byte, args [][]byte) (rest [][]byte, err error) {
+	n, err := numberIn(count, 1, slot.Count, "ERR SLOTS count must be between 1 and 16384")
+	if err != nil {
+		return nil, err
+	}
+	if len(args) < int(n) {
+		return nil, command.Error("ERR not enough slot numbers provided")
+	}
+	for _, word := range args[:n] {
+		number, err := numberIn(word, 0, slot.Count-1, "ERR Invalid or out of range slot")
+		if err != nil {
+			return nil, err
+		}
+		at, there := slices.BinarySearch(o.Slots, int(number))
+		if there {
+			return nil, command.Error("ERR duplicate slot number")
+		}
+		o.Slots = slices.Insert(o.Slots, at, int(number))
+	}
+	return args[n:], nil
+}
+
+// numberIn parses a number from least to most. It returns wrong for any other text.
+func numberIn(text []byte, least, most int64, wrong command.Error) (int64, error) {
+	n, ok := keyspace.ParseInt(text)
+	if !ok || n < least || n > most {
+		return 0, wrong
+	}
+	return n, nil
+}
