@@ -1,0 +1,27 @@
+package watch
+
+import (
+	"testing"
+
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+type quietClient struct{}
+
+func (quietClient) ID() uint64        { return 1 }
+func (quietClient) Look(func() error) {}
+
+// TestBlockWithoutPreviousValues: the reader made it just before a client with +prev began to wait. That client has to read the store itself.
+func TestBlockWithoutPreviousValues(t *testing.T) {
+	looks := 0
+	l := NewLog(Options{Mono: func() int64 { return 0 }, Run: func(func()) { looks++ }, Answer: func([]Answer) {}})
+	text := []byte("__changes+prev__")
+	name, _ := Parse(text)
+	q := Ask(quietClient{}, 10, resp.RESP2)
+	q.Add(name, text)
+	q.names[0].known = BehindAll(0)
+	l.Wait(q)
+	if answered := l.serve(block(0, 1)); answered != 0 || looks != 1 {
+		t.Errorf("%d clients were answered and %d read for themselves, want 0 and 1", answered, looks)
+	}
+}
