@@ -31,6 +31,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.Users, o.Rights, o.Denied = svc.users.Follow, rightsOf, svc.denied
 	o.Listening, o.Audience = svc.hub.listening, svc.hub.audience
 	o.OnCommit, o.Cached, o.Blocked = svc.committed, svc.cached, svc.commandBlocked
+	o.Slots, o.Redirect, o.Relay = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
 	return o
 }
 

@@ -57,6 +57,16 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if s.info.command.Load() != e { // storing costs more than loading, since other processors read the field
 		s.info.command.Store(e)
 	}
+	if t := svc.machine.Slots(); t != nil {
+		fate := s.steer(t, e, args)
+		if fate == heldBack {
+			s.parked = true
+			return false
+		}
+		if s.sharding.heldSince = 0; fate == answered {
+			return true
+		}
+	}
 	if refusal := s.refuse(e, args); !refusal.IsNone() {
 		s.abortMulti()
 		e.stats.Rejected.Add(1)

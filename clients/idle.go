@@ -67,7 +67,9 @@ func (s *Session) idleReply(e *entry, args [][]byte) (v resp.Value, ok bool) {
 	_, broken := s.guardedElsewhere(func() resp.Value {
 		i.view = s.svc.machine.View(s.db, s.svc.clock.Estimate(), false)
 		i.call.Reset(args, &i.view, s.proto)
-		v, ok = e.Idle(&i.call)
+		if t := i.view.Slots(); t == nil || servesKeys(t, e, args) {
+			v, ok = e.Idle(&i.call)
+		}
 		return v
 	})
 	return v, ok && !broken && i.view.Need() == 0

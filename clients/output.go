@@ -267,6 +267,7 @@ func (s *Session) sideEnded(err error) {
 		return
 	}
 	s.ended = true
+	s.sharding.sideEnded()
 	if s.blocked != nil {
 		s.blocked.leave()
 	}

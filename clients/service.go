@@ -21,6 +21,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/watch"
 )
@@ -45,6 +46,7 @@ type Options struct {
 
 // Node has the questions that a Service asks the node around it.
 type Node struct {
+	Shards  *shards.Cluster
 	Loading *atomic.Bool               // the node has not finished its start
 	Follows func() bool                // whether the group follows another server, so that clients may not write
 	Role    func() (mode, role string) // as HELLO shows them
@@ -68,6 +70,7 @@ type Service struct {
 	node       Node
 	memory     int64
 	socketPerm os.FileMode
+	forwards   bool // in a shard, clients are not redirected: see forward.go
 
 	table   *command.Table
 	public  *command.Table // table with the names that rename-command gives
@@ -105,7 +108,7 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	svc := &Service{
 		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, secure: o.TLS,
-		node: o.Node, memory: o.Memory, socketPerm: o.SocketPerm,
+		node: o.Node, memory: o.Memory, socketPerm: o.SocketPerm, forwards: !o.Conf.Bool("cluster-enabled"),
 	}
 	svc.table, svc.entries = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
 	svc.users = svc.newUsers()

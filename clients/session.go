@@ -94,6 +94,7 @@ type Session struct {
 
 	watchedBytes int // of the keys in watched
 	footprint    footprint
+	sharding     sharding
 }
 
 // muted is the owner of an op whose reply is dropped.
@@ -380,6 +381,7 @@ func (s *Session) gone() {
 	s.svc.pause.forget(s)
 	s.svc.monitors.remove(s)
 	s.unsubscribeAll()
+	s.sharding.end()
 	s.endCache()
 	if s.export != nil {
 		s.export.end()

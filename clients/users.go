@@ -25,7 +25,7 @@ func (svc *Service) newUsers() *accounts.Users {
 			}
 			return open
 		},
-		Propose: svc.writer.Ask,
+		Propose: svc.node.Shards.ProposeUsers,
 		Changed: svc.reviewSessions,
 		Ended:   svc.reachLoops,
 	})

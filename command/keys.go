@@ -57,7 +57,7 @@ func Generics() []Spec {
 			Tips: []string{"request_policy:all_shards", "response_policy:all_succeeded"}, Write: flushAll},
 		{Name: "SWAPDB", Syntax: "index1 index2", Summary: "Swaps two Redis databases", Since: "4.0.0", Group: "server",
 			Complexity: "O(N) where N is the count of clients watching or blocking on keys from both databases.",
-			Arity:      Exactly(3), Flags: Fast, ACL: acl.Keyspace | acl.Dangerous, Write: swapDB},
+			Arity:      Exactly(3), Flags: Fast | OneShard, ACL: acl.Keyspace | acl.Dangerous, Write: swapDB},
 	}
 }
 

@@ -20,7 +20,7 @@ func leaseCommands() []Spec {
 	return []Spec{
 		sub(Spec{Name: "GRANT", Syntax: "ttl-ms [ID id]",
 			Summary:    "Make a lease with a time to live in milliseconds and return its id, which is random unless given.",
-			Complexity: "O(log(N)) with N being the number of leases.", Arity: Between(3, 5), Flags: Fast | DenyOOM,
+			Complexity: "O(log(N)) with N being the number of leases.", Arity: Between(3, 5), Flags: Fast | DenyOOM | OneShard,
 			Write: leaseGrant}),
 		sub(Spec{Name: "KEEPALIVE", Syntax: "id",
 			Summary:    "Give a lease its full time to live again; return that time in milliseconds.",

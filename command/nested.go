@@ -33,6 +33,8 @@ type Nested struct {
 	strict   bool  // see keyspace.ScriptLimits
 	short    Error // why the script may not add data before it has written anything; empty if it may
 
+	slot int // 1 + the slot of the keys that the script has used in a shard; 0 if it has used none
+
 	read  ReadCall
 	write WriteCall
 	view  keyspace.View
@@ -48,6 +50,7 @@ type Nested struct {
 // forget drops everything that belongs to one run.
 func (n *Nested) forget() {
 	n.Tx, n.View, n.rests, n.readOnly, n.short = nil, nil, false, false, ""
+	n.slot = 0
 	n.read.forget()
 	n.write, n.view = WriteCall{}, keyspace.View{}
 	n.work, n.witness, n.lastError = 0, nil, n.lastError[:0]
@@ -78,6 +81,9 @@ func (n *Nested) admit(argv [][]byte) (*Spec, error) {
 		return nil, nil
 	}
 	spec, err := n.find(argv)
+	if t := n.slots(); t != nil && err == nil {
+		err = n.admitSlot(t, spec, argv)
+	}
 	switch {
 	case err != nil || spec.ReadsOnly(argv):
 		return spec, err

@@ -17,7 +17,7 @@ func Publishing() []Spec {
 		{Name: "SPUBLISH", Syntax: "shardchannel message", Summary: "Post a message to a shard channel", Since: "7.0.0", Group: "pubsub",
 			Complexity: "O(N) where N is the number of clients subscribed to the receiving shard channel.",
 			Arity:      Exactly(3), Keys: KeyAt(1).As("not_key"), Flags: flags, ACL: acl.PubSub, Write: publishSharded,
-			Differs: "There is one shard, of all nodes; the reply counts the subscribers of the node that was asked."},
+			Differs: "The reply counts the subscribers of the node that was asked."},
 	}
 }
 
@@ -26,6 +26,9 @@ func publishSharded(c *WriteCall) (resp.Value, error) { return c.publish(true) }
 
 func (c *WriteCall) publish(sharded bool) (resp.Value, error) {
 	c.Tx.Publish(c.At(1), c.At(2), sharded)
+	if !sharded {
+		c.Tx.Relay(c.At(1), c.At(2))
+	}
 	if c.Audience == nil {
 		return resp.Int(0), nil
 	}

@@ -88,6 +88,7 @@ const (
 	NoAsyncLoading // not while a replica loads data and still answers from the old one
 	PresentOnly    // a read of something without a past, such as leases: not with AT
 	Undoable       // Internal, but allowed in a MULTI block
+	OneShard       // refused in a cluster of several shards
 )
 
 // Arity is how many arguments a command takes, its name included. Max < 0 is no limit.

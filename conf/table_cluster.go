@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	whyCluster  = "Keys are not spread over slots; every member holds them all and needs no Redis Cluster."
+	whyCluster  = "There is no cluster bus: Raft decides about members, and RAFT SHARD about slots."
 	hostnameMax = 256 // Redis' NET_HOST_STR_LEN: a hostname must be shorter
 )
 
 func clusterDirectives() []Directive {
 	return []Directive{
 		{Name: "cluster-enabled", Kind: Bool, Default: "no", Scope: Node, Meaning: Active,
-			Summary: "Whether the group shows itself to clients as a Redis Cluster of one shard, whose master is the leader; the same on all members."},
+			Summary: "Whether the group shows itself to clients as a shard of a Redis Cluster, whose master is the leader; the same on all members. Without it, a node in a cluster of several shards forwards commands."},
 		{Name: "cluster-config-file", Kind: String, Default: "nodes.conf", Scope: Node, Meaning: AcceptedWithNotice, Why: whyCluster},
 		{Name: "cluster-node-timeout", Kind: Integer, Max: math.MaxInt64, Default: "15000", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster},
 		{Name: "cluster-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: AcceptedWithNotice, Why: "Members meet on raft-port."},

@@ -71,7 +71,7 @@ type ChangeReader struct {
 // Read is mvcc.ChangeReader.Read, in words. It takes the store's read lock only for moments.
 func (r *ChangeReader) Read(s *Space, after mvcc.Revision, n, size int, fn func(*Change) error) (to uint64, err error) {
 	r.log.Store, r.log.Old, r.log.Keys, r.log.Look = s.Store, r.Old, r.Keys, shapeNames
-	return r.log.Read(after, n, size, func(l *mvcc.Logged) error {
+	return r.readOwn(s, after, n, size, func(l *mvcc.Logged) error {
 		r.put(l)
 		return fn(&r.change)
 	})

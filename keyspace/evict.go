@@ -142,7 +142,7 @@ func (c *choice) take(db uint32, ref mvcc.Ref, mod uint64) bool {
 
 func (c *choice) going(it mvcc.Item) bool {
 	mod, chosen := c.chosen[it.Ref]
-	return chosen && mod == it.Mod.Main
+	return chosen && mod == it.Mod.Main || !c.space.slots.ServesKey(it.Key)
 }
 
 // worst chooses by the order of the policy, among samples.

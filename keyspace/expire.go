@@ -86,7 +86,7 @@ func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 		share := (max + len(databases) - i - 1) / (len(databases) - i)
 		d := DueKeys{DB: b.Database}
 		due.queues[b.Keyspace].Due(now, func(_ int64, ref mvcc.Ref) bool {
-			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) {
+			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && s.slots.ServesKey(it.Key) {
 				d.Keys = append(d.Keys, append([]byte(nil), it.Key...))
 			}
 			return len(d.Keys) < share

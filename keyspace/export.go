@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // Limits of what one step of an export reads under the lock.
@@ -29,13 +30,14 @@ var ErrFieldDeadlines = errors.New("keyspace: fields with deadlines in an export
 //
 // If compaction passes the revision before the end, the export fails with mvcc.ErrCompacted.
 type Export struct {
-	space  *Space
-	rev    uint64
-	out    *rdb.Writer
-	left   []mvcc.DatabaseBinding
-	view   View // of the first database in left
-	begun  bool // that database was begun
-	cursor uint64
+	space   *Space
+	rev     uint64
+	out     *rdb.Writer
+	left    []mvcc.DatabaseBinding
+	view    View // of the first database in left
+	begun   bool // that database was begun
+	cursor  uint64
+	foreign *slot.Set // slots whose keys belonged to other shards at rev; may be nil
 
 	small []exported
 	large [][]byte // keys
@@ -69,7 +71,7 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*Export, error) {
 	if o.Fields {
 		version = rdb.VersionFields
 	}
-	x := &Export{space: s, rev: rev, out: rdb.NewWriter(w, version, o.Aux(rev)...)}
+	x := &Export{space: s, foreign: s.foreign, rev: rev, out: rdb.NewWriter(w, version, o.Aux(rev)...)}
 	for _, l := range s.texts.libs {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
 			return nil, err
@@ -125,6 +127,9 @@ func (x *Export) begin() (err error) {
 }
 
 func (x *Export) take(it mvcc.Item) {
+	if x.foreign != nil && x.foreign.HasKey(it.Key) {
+		return
+	}
 	if it.Type != mvcc.String || !it.Cold && len(it.Value) > exportBytesMax || x.bytes > exportStepBytes {
 		x.large = append(x.large, bytes.Clone(it.Key))
 		return

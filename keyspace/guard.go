@@ -1,6 +1,9 @@
 package keyspace
 
-import "github.com/redoubt-db/redoubt/mvcc"
+import (
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
 
 // Guard is what a transaction expects of a key: that it has not changed since a WATCH, or, if Exact, that it has a certain mod revision.
 type Guard struct {
@@ -38,6 +41,8 @@ func (tx *Tx) Holds(g *Guard) bool {
 		return it.Mod.Main == g.Rev.Main
 	case g.Exact:
 		return g.Rev.Main == 0
+	case tx.space.slots != nil && g.View < tx.space.slots.Spans.At(slot.Of(g.Key)).Since: // another shard had the key meanwhile
+		return false
 	case !g.Rev.IsZero():
 		return live && watched(mv, &it) == g.Rev && mv.Rebound(g.DB, g.View) == 0
 	case live || g.View < mv.Compacted():

@@ -123,6 +123,9 @@ const overdueMax = 10_000
 
 // Len returns how many keys of the database are within their deadlines.
 func (v *View) Len() int {
+	if v.space.foreign != nil {
+		return v.ownLen()
+	}
 	n := v.mv.Len(v.ks)
 	if v.past {
 		return n

@@ -45,6 +45,9 @@ const (
 	// SemanticsOfRedis8 makes the newer commands on streams do what redis-server 8 does. It has XIDMPRECORD, RESTORE of streams of Redis 8.6
 	// and 8.8, trimming with ~ by the size of entries, and users that are limited to some databases.
 	SemanticsOfRedis8
+
+	SemanticsOfShards // a group can be one of several shards: see sm.SlotsCommand
+
 	semanticsEnd
 )
 

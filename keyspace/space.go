@@ -4,10 +4,12 @@ package keyspace
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/keyspace/internal/origins"
 	"github.com/redoubt-db/redoubt/lease"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // Errors of operations on keys. command gives them Redis' texts.
@@ -57,6 +59,12 @@ type Space struct {
 	classes Class // of the cluster's notify-keyspace-events
 	hearing bool  // this node has subscribers; under the store's lock
 	news    news
+
+	slots      *slot.Table // nil if the group is alone; changes only under the store's lock
+	foreign    *slot.Set   // slots.Foreign()
+	relayed    []string    // see Tx.Relay
+	relayBytes int
+	wasShard   atomic.Bool // the group is a shard, or has been one
 
 	origins *origins.Log // of revisions
 

@@ -157,6 +157,9 @@ func (v *View) lookup(ks mvcc.Keyspace, key []byte) (mvcc.Item, bool) {
 
 // live reports whether the item is within its deadline. It notes NeedTick if only a tick can decide that.
 func (v *View) live(it *mvcc.Item) bool {
+	if v.space.foreign != nil && v.space.Foreign(it.Key) {
+		return false
+	}
 	if v.past {
 		return true
 	}

@@ -64,6 +64,8 @@ type ChangeReader struct {
 	// side.go). It runs with the store's lock held for reading, and its result must stay valid without the lock.
 	Look func(e *Element, side Tree) []byte
 
+	copies *Choice // of Store.Copy, which needs the sides of streams too
+
 	rows  []Logged // read from disk, but without the names of their keys so far
 	bytes []byte   // the records of rows
 	keys  []byte
@@ -121,6 +123,9 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error)
 		added, err := c.add(rev, after, b)
 		if added {
 			seen, used = seen+1, used+len(b)
+			if r := &c.prior; c.copies != nil && r.flags&flagFarRow == 0 && c.copies.Wanted(r.key) {
+				used += r.length // a page holds all of its values at once
+			}
 		}
 		if err == nil && len(c.rows) == changesAtOnce {
 			err = c.hand(db, fn)
@@ -229,7 +234,7 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	}
 	prior := c.prior
 	c.prior = r
-	if rev.Compare(after) <= 0 || r.ofSide() {
+	if rev.Compare(after) <= 0 || r.ofSide() && c.copies == nil {
 		return false, nil
 	}
 	l := Logged{Rev: rev, now: r, Key: r.key, Attr: r.attr}
@@ -251,9 +256,9 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 			c.prior.flags |= flagSecond
 			l.FromDatabase = prior.database
 		}
-	case kindElement:
+	case kindElement, kindSide:
 		l.Kind, l.Element = ChangeElementPut, r.element
-	case kindNoElement:
+	case kindNoElement, kindNoSide:
 		l.Kind, l.Element = ChangeElementDelete, r.element
 	case kindCut:
 		l.Kind, l.Element = ChangeElementDelete, r.element
@@ -381,7 +386,7 @@ func (x *index) databaseOf(ks Keyspace, at Revision) uint32 {
 
 // load reads the value that a change gave to a string, and the previous value if it is wanted.
 func (c *ChangeReader) load(db pebble.Reader, l *Logged) (err error) {
-	if c.Keys {
+	if c.Keys || c.copies != nil && !c.copies.Wanted(l.Key) {
 		return nil
 	}
 	r := &l.now

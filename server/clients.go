@@ -8,6 +8,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.pool, Stats: &srv.stats, TLS: &srv.secure,
 		KeyCommands: o.Commands, NodeCommands: srv.commands(), Memory: srv.memory, SocketPerm: o.SocketPerm,
 		Node: clients.Node{
+			Shards:  srv.shards,
 			Loading: &srv.loading,
 			Follows: func() bool { return srv.intake.Follows() },
 			Role:    srv.shownRole,

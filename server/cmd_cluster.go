@@ -9,8 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// refusedOfSlots are the subcommands of CLUSTER that change slots or nodes, or ask for the keys of a slot. They are refused, because every
-// node has every key.
+// refusedOfSlots are the subcommands of CLUSTER that change slots or nodes, or ask for the keys of a slot. They are refused, because only
+// the log decides about slots and nodes, and keys are not kept by slots.
 var refusedOfSlots = []struct {
 	name, syntax, since string
 	arity               command.Arity
@@ -51,36 +51,51 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		shown("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(s *clients.Session, _ [][]byte) resp.Value { return resp.BulkString(srv.replID()) }),
 		shown("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, srv.clusterNodes),
 		shown("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
-		shown("SHARDS", "", "Returns the members as one shard.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
+		shown("SHARDS", "", "Returns the shards with their slots and members.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
 		shown("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
 		declare.Hinted("request_policy:all_shards", declare.Hinted("nondeterministic_output", declare.Costing("O(N) with N being the number of keys.",
 			shown("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>", "Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats)))),
-		shown("SLOTS", "", "Returns the members that answer, the leader first, as those that have all slots.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
+		shown("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
 		declare.Help[*clients.Session]("5.0.0", "CLUSTER", acl.Slow,
 			"INFO", "    Return information about the cluster.",
 			"MYID", "    Return the node id.",
 			"SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC])", "    Return the keys, memory and load of slots.",
-			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS", "    Answer as a Redis Cluster of one shard, with cluster-enabled."),
+			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS", "    Answer as a Redis Cluster does, with cluster-enabled."),
 	}
 	for _, c := range refusedOfSlots {
-		f := func(*clients.Session, [][]byte) resp.Value { return errFixedSlots }
+		alone, inShard, summary := errFixedSlots, errShardSlots, "Refused: see RAFT and RAFT SHARD."
 		if c.flags == 0 {
-			f = func(*clients.Session, [][]byte) resp.Value { return errKeysOfSlots }
+			alone, inShard, summary = errKeysOfSlots, errShardKeys, "Refused: see CLUSTER SLOT-STATS."
 		}
-		subcommands = append(subcommands, declare.Grouped("cluster", declare.Node(c.name, c.syntax, "Refused: every node has every key.", c.since, c.arity, c.flags|command.Stale, 0, srv.inCluster(f))))
+		f := func(*clients.Session, [][]byte) resp.Value {
+			if srv.machine.Slots() != nil {
+				return inShard
+			}
+			return alone
+		}
+		subcommands = append(subcommands, declare.Grouped("cluster", declare.Node(c.name, c.syntax, summary, c.since, c.arity, c.flags|command.Stale, 0, srv.inCluster(f))))
 	}
 	asking := srv.inCluster(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
 	return []sessionCommand{
 		declare.Grouped("cluster", declare.Node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0, 0, nil, subcommands...)),
-		declare.Grouped("cluster", declare.Node("ASKING", "", "Does nothing, as no slot moves. Needs cluster-enabled.", "3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
+		declare.Grouped("cluster", declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.", "3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
 	}
 }
 
 // clusterInfo runs CLUSTER INFO. The state is "fail" while no leader is known, because linearizable reads and writes wait then.
 func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	info := srv.replica.Info()
-	state := "ok"
-	if !info.Leader.Known {
+	state, assigned, failing, nodes, size := "ok", slot.Count, 0, len(info.Members), 1
+	if srv.machine.Slots() != nil {
+		assigned, nodes, size = 0, 0, 0
+		for _, shard := range srv.shards.Map() {
+			n := shard.Slots.Len()
+			if assigned, nodes, size = assigned+n, nodes+len(shard.Nodes), size+min(n, 1); !shard.Led {
+				failing += n
+			}
+		}
+	}
+	if !info.Leader.Known || assigned == 0 {
 		state = "fail"
 	}
 	var w infoWriter
@@ -89,12 +104,12 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 		w.field("cluster_enabled", 0)
 	}
 	w.field("cluster_state", state)
-	w.field("cluster_slots_assigned", slot.Count)
-	w.field("cluster_slots_ok", slot.Count)
-	w.field("cluster_slots_pfail", 0)
+	w.field("cluster_slots_assigned", assigned)
+	w.field("cluster_slots_ok", assigned-failing)
+	w.field("cluster_slots_pfail", failing)
 	w.field("cluster_slots_fail", 0)
-	w.field("cluster_known_nodes", len(info.Members))
-	w.field("cluster_size", 1)
+	w.field("cluster_known_nodes", nodes)
+	w.field("cluster_size", size)
 	w.field("cluster_current_epoch", info.Term)
 	w.field("cluster_my_epoch", info.Term)
 	if shown { // always 0, as there is no cluster bus

@@ -194,7 +194,7 @@ func clusterPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 // setShared runs a CONFIG SET that names directives of the whole cluster. Those go through the log first. Then all pairs are set on this node.
 func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
 	finish := s.Wait()
-	srv.writer.Submit(0, members.ConfigRequest(shared), func(reply []byte, _ bool) {
+	srv.submitDirectives(shared, func(reply []byte, _ bool) {
 		fault, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
 		finish(func() resp.Value {
 			if failed {
@@ -239,7 +239,7 @@ func (srv *Server) applyConf(changed []string) {
 func (srv *Server) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
 	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
 		if len(shared) > 0 {
-			srv.writer.Submit(0, members.ConfigRequest(shared), nil)
+			srv.submitDirectives(shared, func([]byte, bool) {})
 		}
 		return srv.setBehindLog(s, pairs)
 	})

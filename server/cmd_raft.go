@@ -17,6 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -36,6 +37,8 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
 		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2), declare.Anytime|command.Fast, srv.raftHello),
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.", command.Exactly(5), 0, srv.raftHash),
+		one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them.", command.AtLeast(3), command.NoMulti, srv.raftShard),
+		one("SHARD-CALL", "verb question", "Answers a node of another shard.", command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall),
 		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5), 0, srv.raftAlarm),
 		declare.Help[*clients.Session]("redoubt", "RAFT", acl.Slow,
 			"INFO", "    Return what this node knows of itself and of the leader.",
@@ -47,6 +50,12 @@ func (srv *Server) raftCommands() []sessionCommand {
 			"TRANSFER [<node>]", "    Hand the leadership over.",
 			"ALARM LIST", "    Return the alarms that are raised, and the nodes that raised them.",
 			"ALARM DISARM [<name> [<node>]]", "    Disarm alarms; one whose reason is still there is raised again.",
+			"SHARD LIST", "    Return the shards, with their slots and moves.",
+			"SHARD ADD <address>", "    Make the empty group at that address a shard of this cluster.",
+			"SHARD BALANCE | MOVE <slots> <shard> | STOP", "    Move slots until all shards are equally full, move some slots, or end all moves.",
+			"SHARD REMOVE <shard> [FORCE]", "    Move its slots to the others, and take it out; FORCE gives up the keys of a lost shard.",
+			"SHARD FOLLOW (<address> | NO ONE)", "    Follow a Redis Cluster, or take over from it.",
+			"SHARD REJOIN [<address> ...] | ALONE", "    Let a restored shard serve in its cluster, or as a group of its own.",
 			"SNAPSHOT", "    Make the state durable and shorten the log."),
 	))}
 }

@@ -51,6 +51,7 @@ func (srv *Server) close() error {
 	srv.log.Info("Ending: no new connections, finishing what is in flight")
 	srv.probes.stop()
 	srv.group.Stop()
+	srv.shards.Stop()
 	if srv.chores != nil {
 		srv.chores.end()
 	}
@@ -68,6 +69,7 @@ func (srv *Server) close() error {
 	if srv.chores != nil {
 		srv.chores.wait()
 	}
+	srv.shards.Wait()
 	srv.backups.stop()
 	srv.exports.wait()
 	srv.group.HandOver()

@@ -41,6 +41,9 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 	if argv.Is(args[1], "NO") && argv.Is(args[2], "ONE") {
 		return srv.promote(s)
 	}
+	if srv.machine.Slots() != nil {
+		return resp.Error("ERR REPLICAOF not allowed in a cluster of several shards: see RAFT SHARD FOLLOW")
+	}
 	port, err := strconv.ParseUint(string(args[2]), 10, 16)
 	if err != nil {
 		return resp.Error("ERR Invalid master port")

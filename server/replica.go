@@ -56,6 +56,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		ScriptLog:  srv.scriptSaid,
 	}))
 	srv.intake.Join(srv.machine)
+	srv.shards.Join(srv.machine)
 	srv.clients.Join(srv.machine)
 	heartbeat, election := from.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{

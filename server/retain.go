@@ -95,6 +95,7 @@ func (srv *Server) followedAnywhere(compacted uint64) (rev uint64, ok bool) {
 			rev = min(rev, h.Followed-1)
 		}
 	}
+	rev = min(rev, srv.shards.Held()) // a shard that copies slots follows the changes too
 	return rev, rev != math.MaxUint64
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -78,6 +79,7 @@ type Server struct {
 	// The parts, in the order in which Open makes them.
 	pool    *pool.Pool
 	writer  *commit.Writer
+	shards  *shards.Cluster
 	clients *clients.Service
 	users   *accounts.Users
 	intake  *fromredis.Intake
@@ -130,6 +132,7 @@ func Open(o Options) (*Server, error) {
 	}
 	srv.pool = pool.New(o.Heavy)
 	srv.writer = commit.New(commit.Options{Conf: srv.conf, Log: srv.log, Clock: srv.clock, Spend: srv.disk.Spend})
+	srv.shards = srv.newShards()
 	var err error
 	if srv.clients, err = srv.newClients(o); err != nil {
 		return nil, err
@@ -220,6 +223,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.intake.Import(srv.replica.Base); err != nil {
 		return err
 	}
+	srv.shards.Start()
 	srv.loading.Store(false)
 	srv.group.Look()
 	srv.replica.ReadIndex(func(error) {}) // a cluster of one needs one confirmed read before it can read without Raft: see ReadsAtOnce

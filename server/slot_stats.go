@@ -92,8 +92,9 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 		}
 		var rows []slotRow
 		for n := q.first; n <= q.last; n++ {
-			of := &stats.BySlot[n]
-			rows = append(rows, slotRow{n, [...]int64{sizes[n].Keys, sizes[n].Bytes, of.Nanos.Load() / 1000, of.BytesIn.Load(), of.BytesOut.Load()}})
+			if of := &stats.BySlot[n]; srv.machine.Slots().Serves(n) {
+				rows = append(rows, slotRow{n, [...]int64{sizes[n].Keys, sizes[n].Bytes, of.Nanos.Load() / 1000, of.BytesIn.Load(), of.BytesOut.Load()}})
+			}
 		}
 		return q.reply(rows, metrics)
 	})

@@ -1,4 +1,3 @@
-// Package shards looks at the keys of a group by their hash slots.
 package shards
 
 import (
@@ -15,13 +14,13 @@ var errNoState = errors.New("LOADING Redoubt is loading a snapshot or shutting d
 // Size is what a slot holds in all databases.
 type Size struct{ Keys, Bytes int64 }
 
-// Measure returns the size of each slot on this node. It looks at all keys, and locks the store for a few of them at a time. Strings that are
+// Measure returns the size of each slot that this node serves. It looks at all keys, and locks the store for a few of them at a time. Strings that are
 // on disk only count with their length.
 func Measure(m *sm.Machine) ([]Size, error) {
 	sizes := make([]Size, slot.Count)
 	for w := (mvcc.Walk{}); !w.Done; {
 		err := read(m, func(s *keyspace.Space) {
-			s.Store.View().Step(&w, s.Databases, func([]byte) bool { return true }, func(it *mvcc.Item) bool {
+			s.Store.View().Step(&w, s.Databases, s.Slots().ServesKey, func(it *mvcc.Item) bool {
 				size := &sizes[slot.Of(it.Key)]
 				size.Keys++
 				if size.Bytes += s.Store.KeyMemory(it.Ref); it.Cold {

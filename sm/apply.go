@@ -52,6 +52,7 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 func (m *Machine) commit() error {
 	b := m.batch
 	m.tellPlace()
+	m.saveSlots(b)
 	m.batch = nil
 	m.home.Load().space.SaveOrigins(b)
 	m.x.row = m.state.append(m.x.row[:0])
@@ -59,6 +60,7 @@ func (m *Machine) commit() error {
 	if err := b.Commit(m.index); err != nil {
 		return err
 	}
+	m.tellSlots()
 	if list, lost := m.home.Load().space.TakeNews(); len(list) > 0 && m.o.Said != nil {
 		m.o.Said(list, lost)
 	}

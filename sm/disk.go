@@ -244,9 +244,14 @@ func (m *Machine) enter(number int, fill func(*mvcc.Store) error) (*home, error)
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
+	slots, err := decodeSlots(store.Meta(slotsName))
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
 	m.state = s
 	h := &home{number: number, store: store, space: keyspace.Open(store), members: members, alarms: alarms, followed: followed, version: version}
 	h.space.PutInForce(keyspace.Semantics(version))
+	h.space.UseSlots(slots)
 	h.space.Uses = m.o.Uses
 	h.refs.Store(1)
 	h.remove = func() {
@@ -268,6 +273,7 @@ func (m *Machine) use(h *home) {
 	m.useMembers(h.members)
 	m.useAlarms(h.alarms)
 	m.tellUsers(h)
+	m.tellSlots()
 }
 
 // leave waits for readers, and leaves the Machine without a state.

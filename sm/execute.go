@@ -19,6 +19,9 @@ var machineCommands = map[string]func(*execution, *keyspace.Tx) (resp.Value, err
 	MemberCommand:    func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.member(), nil },
 	SemanticsCommand: func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.raise() },
 	FollowCommand:    func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.follow(tx), nil },
+	SlotsCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.changeSlots(tx), nil },
+	SweepCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.sweep(tx), nil },
+	RelayedCommand:   func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.relayed(tx), nil },
 }
 
 // wallMax is the end of the year 9999: deadlines reckoned from a later log time might overflow.
@@ -222,6 +225,9 @@ func (x *execution) request(i int) error {
 	}
 	changes := tx.Changes()
 	rev, changed := tx.Commit()
+	if t := x.space.Slots(); t != nil {
+		x.endInShard(t, changes, op)
+	}
 	if users := x.space.TakeUserChanges(); users != nil && x.m.o.Users != nil {
 		x.m.o.Users(users, false)
 	}
@@ -258,6 +264,9 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 	case kind == requestCommand:
 		return x.single(tx, op)
 	case kind == requestMulti:
+		if t := tx.Slots(); t != nil && x.refusesMulti(t, op) {
+			return nil
+		}
 		return x.multi(tx, op)
 	case kind == requestFollowed:
 		return x.followed(tx, op)
@@ -303,6 +312,11 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	}
 	if refusal := x.refuses(spec); !refusal.IsNone() {
 		return refusal, nil
+	}
+	if t := tx.Slots(); t != nil {
+		if refusal := x.misplaced(t, spec); !refusal.IsNone() {
+			return refusal, nil
+		}
 	}
 	proto := resp.RESP2
 	x.write.Audience, x.write.Unheard = nil, op == nil

@@ -23,6 +23,7 @@ var golden = []string{
 	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
 	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
 	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
+	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
 }
 
 // TestGolden: a log means the same to every version of the program. A member that restarts with a newer one applies again what it had

@@ -114,7 +114,12 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 	}()
 	c.Scripting = m.scripting
 	c.Budget.BeginCommand()
-	v, err := spec.Read(c)
+	var err error
+	if t := c.View.Slots(); t != nil {
+		v, err = m.readInShard(t, c, spec)
+	} else {
+		v, err = spec.Read(c)
+	}
 	if err != nil {
 		v = command.ErrorReply(err)
 	} else if most > 0 && v.Longer(most) {

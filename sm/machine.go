@@ -14,6 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
 // Limits of applying.
@@ -99,6 +101,16 @@ type Options struct {
 	ReplyMax func() int64
 	// RepliesMax is how many bytes of replies a batch may have before further long replies to its writes become errors; 0 is any number.
 	RepliesMax int64
+
+	// Slots is called when Machine.Slots has changed, before Applied is called for the batch.
+	Slots func(old, t *slot.Table)
+
+	// Redirect returns the error reply for a slot that the table does not serve. Any goroutine may call it, with the store's lock held.
+	Redirect func(t *slot.Table, n int) resp.Value
+
+	// Relay gets the channels and messages, in turn, that clients of this node have published in a shard. It is called with the store's lock held.
+	Relay func(list []string)
+
 	// Panicked is called when a handler panicked, on any goroutine. The client gets an error, and the state is as if the command had not run.
 	Panicked func(command string, reason any, stack []byte)
 }
@@ -120,6 +132,7 @@ type Machine struct {
 	logTime atomic.Int64
 	members atomic.Pointer[[]Member]
 	alarms  atomic.Pointer[[]Alarm]
+	slots   atomic.Pointer[slot.Table]
 
 	followed  atomic.Pointer[Followed]
 	copying   atomic.Bool // only a part of the data is here; it changes under the store's lock

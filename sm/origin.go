@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
 )
 
 // An entry names the client of its requests, so that users can see which client changed a key. The name stands in front of a client's first request, and not again
@@ -72,6 +73,8 @@ func (x *execution) origin() []byte {
 			x.own = append(x.own[:0], originExpiry...)
 		case command.EvictKeys:
 			x.own = append(x.own[:0], originEviction...)
+		case SlotsCommand, SweepCommand:
+			x.own = append(x.own[:0], keyspace.OriginMove...)
 		case FollowCommand:
 			x.own = append(append(x.own[:0], originFollows...), x.m.follow.Source...)
 		default: // a script of a client

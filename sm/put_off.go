@@ -44,6 +44,9 @@ func namesItsKeys(spec *command.Spec) bool {
 
 // queuedRead runs a read of a MULTI block, or leaves a gap in the reply for it.
 func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
+	if x.space.Slots() != nil { // later the slot may be gone, and a client that finds MOVED in the reply may send the block again
+		return x.runReadFor(op, spec)
+	}
 	v, kept := x.readOrKeep(spec, op)
 	if kept != nil {
 		x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(x.args), Late: true, Kept: kept}

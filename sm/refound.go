@@ -2,6 +2,7 @@ package sm
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,9 @@ func (s *Source) Facts() (mvcc.SnapshotFacts, error) { return s.sn.Facts() }
 
 // WriteAt is WriteTo as of an earlier revision: see mvcc.Snapshot.WriteAt.
 func (s *Source) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) error {
+	if facts, err := s.Facts(); err != nil || s.shard && main < facts.Revision {
+		return cmp.Or(err, errors.New("a shard is backed up at its newest revision only, since it may have had other slots before"))
+	}
 	return s.sn.WriteAt(main, w, stop)
 }
 
@@ -78,5 +82,5 @@ func forgetCluster(meta map[string][]byte) error {
 	meta[stateName] = (&state{logTime: s.logTime}).append(nil)
 	delete(meta, membersName)
 	delete(meta, alarmsName)
-	return forgetFollowed(meta)
+	return errors.Join(forgetFollowed(meta), doubtSlots(meta))
 }

@@ -10,8 +10,9 @@ import (
 
 // Source is a state pinned by Prepare.
 type Source struct {
-	home *home
-	sn   *mvcc.Snapshot
+	home  *home
+	sn    *mvcc.Snapshot
+	shard bool
 }
 
 // Prepare pins the state as of the last Apply, or of one of the commits of an Apply that is under way. It is cheap. The Source must be closed.
@@ -27,7 +28,7 @@ func (m *Machine) Prepare() (*Source, error) {
 		return nil, err
 	}
 	h.refs.Add(1)
-	return &Source{h, sn}, nil
+	return &Source{h, sn, m.Slots() != nil}, nil
 }
 
 // WriteTo writes the state, also beside Apply and Recover. It returns an error once stop is closed.

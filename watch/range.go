@@ -101,7 +101,7 @@ func (l *Log) forward(v *nameRead, asked command.RangeAsked) (*Found, error) {
 	return found, nil
 }
 
-// Sizes of the windows in which XREVRANGE reads the log backward, in revisions. Each revision has at least one change.
+// Sizes of the windows in which XREVRANGE reads the log backward, in revisions.
 const (
 	backFirst = 64
 	backMost  = 16 << 10
@@ -132,7 +132,14 @@ func (l *Log) backward(v *nameRead, asked command.RangeAsked) (*Found, error) {
 		case l.tooLong(len(found.text)):
 			return nil, command.ReplyTooLong
 		}
-		part.To = BehindAll(part.From.Main - 1)
+		err = l.Beside(func(space *keyspace.Space) error { // a shard passes over millions of revisions when it takes slots
+			last, err := space.Store.ChangedUpTo(part.From.Main - 1)
+			part.To = BehindAll(max(last, asked.From.Main))
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
 }
 

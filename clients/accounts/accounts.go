@@ -54,6 +54,7 @@ type Options struct {
 type Users struct {
 	Options
 	Stranger   *Account // of a session that has not named its user yet, and has to
+	Shards     *Account // of the nodes of other shards
 	ConsoleKey string   // password of the web console, which has a session of its own on this node
 
 	members, console *Account
@@ -69,7 +70,7 @@ type Users struct {
 
 // New returns the users of a new group: the default user alone, without limits.
 func New(o Options) *Users {
-	u := &Users{Options: o, Stranger: &Account{}, ConsoleKey: randomKey(), members: newMembers(o.Commands), console: &Account{Name: "(console)"}, list: map[string]*Account{}, notes: map[string]string{}}
+	u := &Users{Options: o, Stranger: &Account{}, ConsoleKey: randomKey(), Shards: newOwn(o.Commands, "(shards)", "+raft|shard-call"), members: newMembers(o.Commands), console: &Account{Name: "(console)"}, list: map[string]*Account{}, notes: map[string]string{}}
 	u.Stranger.rights.Store(&acl.Rights{})
 	u.console.user.Store(&acl.User{Name: u.console.Name})
 	u.put(acl.NewDefault())

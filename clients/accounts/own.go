@@ -23,7 +23,12 @@ const (
 const keyBytes = 32
 
 func newMembers(c *acl.Commands) *Account {
-	u := &acl.User{Name: "(members)", Selectors: []acl.Selector{{Commands: []string{"-@all", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname"}}}}
+	return newOwn(c, "(members)", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname")
+}
+
+// newOwn returns an account that may run only some commands.
+func newOwn(c *acl.Commands, name string, rules ...string) *Account {
+	u := &acl.User{Name: name, Selectors: []acl.Selector{{Commands: append([]string{"-@all"}, rules...)}}}
 	a := &Account{Name: u.Name}
 	a.rights.Store(c.Rights(u))
 	a.user.Store(u)
@@ -42,6 +47,8 @@ func (u *Users) Own(user string, key []byte) *Account {
 	switch user {
 	case MembersUser:
 		want, a = u.MembersKey(), u.members
+	case keyspace.ShardsUser:
+		want, a = u.ShardsKey(), u.Shards
 	case ConsoleUser:
 		want, a = u.ConsoleKey, u.console
 	default:
@@ -57,6 +64,9 @@ func (u *Users) Own(user string, key []byte) *Account {
 
 // MembersKey returns the password of members, or "" while they have none.
 func (u *Users) MembersKey() string { return u.note(MembersUser) }
+
+// ShardsKey returns the password with which shards log in to each other, or "" if the group has never been a shard.
+func (u *Users) ShardsKey() string { return u.note(keyspace.ShardsUser) }
 
 // Review is called once a second. It hands over the users that could not be handed over at the start, when not all members knew of users. If makesKey is set, it also makes the key of the members
 // where there is none. It does so by run, as it blocks.

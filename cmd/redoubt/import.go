@@ -13,7 +13,6 @@ import (
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
-	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/server"
 )
@@ -65,12 +64,12 @@ func importTo(remote backup.Remote, file string, renames redisdir.Renames) error
 		return err
 	}
 	source.Renames = renames
-	c, err := client.Dial(remote, importDialMax)
+	pipe, err := dialShards(remote)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	pipe, db, said, began := c.Pipe(), 0, time.Now(), time.Now()
+	defer pipe.Close()
+	db, said, began := 0, time.Now(), time.Now()
 	report, err := source.Read(time.Now().UnixMilli(), func(r redisdir.Report) {
 		if time.Since(said) >= importReport {
 			said = time.Now()

@@ -64,7 +64,7 @@ func runStatus(args []string) error {
 	if _, works := group.Verdict(); !works {
 		return errNotServing
 	}
-	return nil
+	return writeShards(os.Stdout, remote)
 }
 
 func runCheck(args []string) error {

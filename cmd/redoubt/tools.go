@@ -81,10 +81,11 @@ func workshop() backup.Tool {
 }
 
 func runBackup(args []string) error {
-	flags := toolFlags("backup", "backup (--from HOST:PORT | --dir DIR) [--revision N] [--out FILE]")
+	flags := toolFlags("backup", "backup (--from HOST:PORT | --dir DIR) [--revision N | --all] [--out FILE]")
 	from := remoteFlags(flags, "", "client `address` of a running node")
 	dir := flags.String("dir", "", "data `directory` of a node that is not running")
 	revision := flags.Uint64("revision", 0, "the `revision` to be backed up; 0 is the newest")
+	all := flags.Bool("all", false, "back up all shards of the cluster, into the new folder that --out names")
 	out := flags.String("out", "", "`file` to be written, which must not be there yet; none is standard output")
 	if err := parse(flags, args); err != nil {
 		return err
@@ -97,6 +98,10 @@ func runBackup(args []string) error {
 	switch {
 	case (remote.Address == "") == (*dir == ""):
 		return errors.New("give either --from or --dir; see redoubt backup --help")
+	case *all && (*dir != "" || *revision != 0 || *out == ""):
+		return errors.New("--all needs --from and --out, and takes no --revision")
+	case *all:
+		return backupAll(remote, *out)
 	case *dir != "":
 		h, err = workshop().TakeDir(*dir, *revision, *out, os.Stdout)
 	default:

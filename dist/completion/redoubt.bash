@@ -7,7 +7,7 @@ _redoubt() {
 	1:-*) COMPREPLY=($(compgen -W "--port --bind --dir --join --initial-cluster --requirepass --maxmemory --logfile --metrics-port --help --version" -- "$word")) ;;
 	1:*) COMPREPLY=($(compgen -W "status backup check restore recover import" -- "$word") $(compgen -f -- "$word")) ;;
 	*:status) COMPREPLY=($(compgen -W "$remote" -- "$word")) ;;
-	*:backup) COMPREPLY=($(compgen -W "$remote --dir --revision --out" -- "$word")) ;;
+	*:backup) COMPREPLY=($(compgen -W "$remote --dir --revision --all --out" -- "$word")) ;;
 	*:restore) COMPREPLY=($(compgen -W "--from --dir --bump-revision --help" -- "$word")) ;;
 	*:recover) COMPREPLY=($(compgen -W "--dir --skip-entry --bump-revision --help" -- "$word")) ;;
 	*:import) COMPREPLY=($(compgen -W "$remote --to --dir" -- "$word")) ;;

@@ -88,7 +88,7 @@ var mayImport = map[string]string{
 	"server/internal/console":   "internal/client",
 	"server/internal/diskspace": "conf internal/datadir",
 
-	"cmd/redoubt": "server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc internal/memory",
+	"cmd/redoubt": "command shards/slot server backup fromredis/redisdir conf internal/client internal/datadir internal/malloc internal/memory",
 
 	"cmd/redoubt/internal/descriptors": "",
 	"cmd/redoubt/internal/logfile":     "",

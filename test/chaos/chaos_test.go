@@ -45,6 +45,11 @@ type trial struct {
 	faultMax time.Duration
 	began    time.Time
 
+	shards []*trial   // all groups; clients and counts belong to the first
+	base   int        // the place of this group's first node in net, disks and clocks
+	tag    string     // of keys that stay in this group
+	moving sync.Mutex // held while the slot of the workloads is moved
+
 	round   int
 	stop    chan struct{} // of the round's clients
 	works   []workload
@@ -73,6 +78,9 @@ func (tr *trial) now() time.Duration { return time.Since(tr.began) }
 // key names a key of this round.
 func (tr *trial) key(name string, numbers ...int) string {
 	text := "r" + strconv.Itoa(tr.round) + ":" + name
+	if *sharded {
+		text = movingTag + text
+	}
 	for _, n := range numbers {
 		text += ":" + strconv.Itoa(n)
 	}
@@ -106,6 +114,9 @@ func TestChaos(t *testing.T) {
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
 	tr.works = slices.DeleteFunc(workloads(), func(w workload) bool { return !named(w.name, *work) })
 	tr.form()
+	if tr.shards = []*trial{tr}; *sharded {
+		tr.addShard()
+	}
 	tr.lanes = tr.newLanes(chosen)
 	for end := time.Now().Add(*duration); time.Now().Before(end) && !t.Failed(); tr.round++ {
 		tr.oneRound(min(*roundTime, time.Until(end)), chosen)
@@ -145,8 +156,14 @@ func (tr *trial) oneRound(length time.Duration, seed uint64) {
 			}
 		}
 	}
+	stopMoving := tr.keepMoving()
 	tr.disturb(length)
-	tr.settle()
+	if moves := stopMoving(); *sharded {
+		tr.Logf("the keys have moved %d times", moves)
+	}
+	for _, g := range tr.shards {
+		g.settle()
+	}
 	close(tr.stop)
 	tr.clients.Wait()
 	tr.rest(histories)
@@ -173,8 +190,10 @@ func (tr *trial) rest(histories []*history) {
 		}
 	}
 	all.Wait()
-	if err := tr.rig.SameState(); err != nil {
-		tr.Error(err)
+	for _, g := range tr.shards {
+		if err := g.rig.SameState(); err != nil {
+			tr.Error(err)
+		}
 	}
 }
 
@@ -187,6 +206,7 @@ func (tr *trial) judge(histories []*history) {
 				tr.outcomes[o.result.String()]++
 			}
 		}
+		tr.checkErrors(histories[i].ops)
 		for _, text := range w.check(histories[i].ops) {
 			if strings.HasPrefix(text, undecided) {
 				tr.undecided++
@@ -229,14 +249,22 @@ func (tr *trial) form() {
 	}
 	tr.rig = rig
 	rig.Patience = startMax
-	if tr.net, err = newNetwork(voters + 1); err != nil {
+	if tr.net, err = newNetwork(groups() * (voters + 1)); err != nil {
 		tr.Logf("networks are not cut, as there are no namespaces: %v", err)
 		tr.net = nil
 	} else {
 		tr.Cleanup(tr.net.close)
 	}
+	if *sharded {
+		rig.Args = append(rig.Args, "--cluster-enabled", "yes")
+	}
+	tr.startGroup()
+}
+
+func (tr *trial) startGroup() {
+	rig := tr.rig
 	for i := range voters + 1 {
-		if err := tr.addPlace(i); err != nil {
+		if err := tr.addPlace(tr.base + i); err != nil {
 			tr.Fatal(err)
 		}
 	}
@@ -319,14 +347,14 @@ func (tr *trial) settle() {
 	if tr.Failed() {
 		return
 	}
-	if err := tr.lanes[0].removeExtra(); err != nil {
+	if err := (&lane{trial: tr}).removeExtra(); err != nil {
 		tr.Error(err)
 	}
 	if err := tr.rig.AwaitVoters(voters); err != nil {
 		tr.Error(err)
 	}
 	for _, n := range tr.voters() {
-		if err := tr.until(startMax, func() error { _, err := n.Do("SET", "settled", n.Name); return err }); err != nil {
+		if err := tr.until(startMax, func() error { _, err := n.Do("SET", tr.tag+"settled", n.Name); return err }); err != nil {
 			tr.Error(err)
 		}
 	}

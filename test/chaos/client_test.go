@@ -29,7 +29,8 @@ type client struct {
 	rng   *rand.Rand
 	first []string // is sent first on each connection, such as READONLY
 	conn  *wire.Conn
-	conns int // connections so far
+	conns int  // connections so far
+	moved bool // it has got MOVED
 }
 
 // do sends commands at once and returns the last one's reply. The commands before it may fail only if it fails too.
@@ -61,6 +62,7 @@ func (c *client) do(commands ...[]string) (wire.Reply, outcome) {
 		}
 		if r.Err() != nil {
 			result = max(result, errorOutcome(r.Text))
+			c.moved = c.moved || strings.HasPrefix(r.Text, "MOVED")
 		}
 		last = r
 	}
@@ -82,7 +84,7 @@ func (c *client) close() {
 // errorOutcome reads the error of a write that was not acknowledged. Other errors concern the commands themselves. Commands here cause none, except
 // for leases that have ended.
 func errorOutcome(text string) outcome {
-	for _, sure := range []string{"NOQUORUM", "LOADING", "BUSY", "NOSPACE", "EXECABORT"} {
+	for _, sure := range []string{"NOQUORUM", "LOADING", "BUSY", "NOSPACE", "EXECABORT", "MOVED", "TRYAGAIN", "CLUSTERDOWN"} {
 		if strings.HasPrefix(text, sure) {
 			return refused
 		}

@@ -57,10 +57,10 @@ func (l *lane) gap() error {
 	defer l.net.heal()
 	a := l.rng.IntN(voters)
 	b := (a + 1) % voters
-	if err := l.net.cut(a, b); err != nil {
+	if err := l.net.cut(l.base+a, l.base+b); err != nil {
 		return err
 	}
-	if err := l.net.cut(b, a); err != nil {
+	if err := l.net.cut(l.base+b, l.base+a); err != nil {
 		return err
 	}
 	l.some(2 * l.faultMax)

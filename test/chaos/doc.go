@@ -3,6 +3,7 @@
 // drifts, links delay, lose, double and reorder packets, clients are disconnected, the leadership moves, the past is compacted. A seed chooses them.
 //
 //	make chaos                                    a long run: DURATION, ROUND, INTERVAL, SEED, ONLY, WORK and FOLDER may be set
+//	make chaos SHARDS=true                        two groups, between which the keys move all the time
 //	go test ./test/chaos                          the short form, and histories with known faults for the checks
 //
 // Clients on every node count, compare and set, read stale, move money between accounts, push and pop, let keys expire, hold leases, take tokens by script, and write

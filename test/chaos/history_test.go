@@ -63,6 +63,7 @@ func (tr *trial) ask(h *history, c *client, kind string, commands ...[]string) o
 	o.reply, o.result = c.do(commands...)
 	o.conn, o.end = c.conns, tr.now()
 	h.add(o)
+	tr.follow(c)
 	if o.result != done {
 		tr.wait(20 * time.Millisecond)
 	}

@@ -43,7 +43,7 @@ type lane struct {
 }
 
 func (tr *trial) newLanes(seed uint64) (list []*lane) {
-	for i, faults := range [][]fault{slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults()), sideFaults()} {
+	for i, faults := range [][]fault{slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults()), sideFaults()} {
 		l := &lane{trial: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		for _, f := range faults {
 			if tr.has(f.needs) && named(f.name, *only) {
@@ -82,6 +82,9 @@ func (tr *trial) disturb(length time.Duration) {
 			for time.Now().Before(end) && !tr.Failed() {
 				l.some(2 * *interval)
 				f := l.choose()
+				if *sharded {
+					l.trial = tr.shards[l.rng.IntN(len(tr.shards))]
+				}
 				begin := tr.now()
 				tr.Logf("%8.3f s: %s", begin.Seconds(), f.name)
 				if err := f.do(l); err != nil {
@@ -167,7 +170,7 @@ func (l *lane) index(n *cluster.Node) int {
 	if i < 0 {
 		panic("no such node: " + n.Name)
 	}
-	return i
+	return l.base + i
 }
 
 // startAll starts nodes and waits until all of them serve.

@@ -158,11 +158,11 @@ func (l *lane) fill(n *cluster.Node) error {
 			defer c.Close()
 			for range awayWrites / awayBeside {
 				c.Deadline(time.Now().Add(replyMax))
-				if _, failed[i] = c.Do("SET", "away", value); failed[i] != nil {
+				if _, failed[i] = c.Do("SET", l.tag+"away", value); failed[i] != nil {
 					return
 				}
 			}
-			_, failed[i] = c.Do("DEL", "away")
+			_, failed[i] = c.Do("DEL", l.tag+"away")
 		})
 	}
 	all.Wait()

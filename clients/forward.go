@@ -1,0 +1,108 @@
+package clients
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards"
+	"github.com/redoubt-db/redoubt/shards/slot"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file has both ends of forwarding, as far as they concern sessions: see shards/forward.go. A transaction is queued here, and sent as a whole.
+
+var (
+	errForwardedCache = resp.Error("ERR CLIENT TRACKING needs a cluster client, and nodes with cluster-enabled, in a cluster of several shards")
+	errForwardedMulti = resp.Error("ERR this command is not allowed inside a transaction that is forwarded to a shard")
+)
+
+// forward sends a command whose slot is n to its shard. Other commands of the session wait for the reply.
+func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) fate {
+	forAll := shards.ForAll[e.name]
+	switch queues := s.multi != nil && e.name != "exec"; {
+	case queues && !runsInMulti(e) && (forAll != nil || e.IsSession() && n == slot.None && !slices.Contains([]string{"ping", "echo", "time", "unwatch"}, e.name)):
+		return s.turnAway(e, args, errForwardedMulti) // it would concern one shard, or the wrong connection
+	case queues, n == slot.None && forAll == nil, !s.mayRun(e):
+		return goesOn
+	case s.pendingWrites+s.pendingReads > 0:
+		return heldBack
+	case s.cache != nil:
+		return s.turnAway(e, args, errForwardedCache)
+	}
+	if denial := s.denial(e, args); !denial.IsNone() {
+		return s.reject(e, denial)
+	}
+	h, errand := &s.sharding, s.errand(n, e, args)
+	if h.forwarder == nil {
+		h.forwarder = s.svc.node.Shards.NewForwarder()
+	}
+	if h.blocks = e.Flags&command.Blocking != 0 && e.Waits(args); s.ended {
+		h.sideEnded()
+	}
+	f := h.forwarder
+	s.laterBy(s.svc.node.Shards.Go, func() resp.Value {
+		if forAll != nil {
+			return forAll(f, t, errand)
+		}
+		return f.Do(errand)
+	})
+	return answered
+}
+
+// errand describes a command for the forwarder. For EXEC it ends the transaction. For WATCH it notes the key, by which EXEC finds the slot.
+func (s *Session) errand(n int, e *entry, args [][]byte) *shards.Errand {
+	errand := &shards.Errand{
+		Caller: shards.Caller{User: []byte(s.user().Name), Name: loaded(s.info.name.Load(), ""), DB: s.db, Proto: s.proto, Stale: s.stale},
+		Slot:   n, Exec: e.name == "exec", Watch: e.name == "watch" || e.name == "watchrev", Watching: len(s.watched) > 0,
+	}
+	if errand.Exec {
+		for _, q := range s.multi.ops {
+			q.args[0] = bytes.TrimLeft(q.args[0], " ") // the other node knows itself whether its memory is short
+			errand.Commands = append(errand.Commands, q.args)
+		}
+		s.endMulti()
+		return errand
+	}
+	errand.Commands = [][][]byte{argv.Clone(args)}
+	if errand.Watch {
+		s.watch([]sm.Guard{{DB: s.db, Key: bytes.Clone(args[1])}})
+	}
+	return errand
+}
+
+// sideEnded is called when the client sends no more. It may be gone, so no blocking command may take elements for it.
+func (h *sharding) sideEnded() {
+	if h.blocks {
+		h.end()
+	}
+}
+
+func (h *sharding) end() {
+	if h.forwarder != nil {
+		h.forwarder.Close()
+	}
+}
+
+// actFor makes the session one that runs the commands of another node's client, with the rights of that client's user.
+func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
+	var c shards.Caller
+	if json.Unmarshal(text, &c) != nil || c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
+		return resp.Error("ERR this node cannot act for that client")
+	}
+	a := s.svc.users.Find(string(c.User))
+	if a == nil {
+		return resp.Error("ERR this shard does not know the user")
+	}
+	s.logIn(a)
+	s.selects(c.DB)
+	s.sharding.upstream, s.proto, s.stale = true, c.Proto, c.Stale
+	s.info.proto.Store(int32(c.Proto))
+	if s.info.name.Store(nil); c.Name != "" {
+		s.info.name.Store(&c.Name)
+	}
+	return resp.OK()
+}

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/redoubt-db/redoubt/backup"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// This file has what the tools do in a cluster of several shards.
+
+const shardsAskMax = 30 * time.Second
+
+// shardRow is an element of RAFT SHARD LIST.
+type shardRow map[string]string
+
+// askShards returns the shards of a node's cluster. There are none if its group is alone, or if the server does not tell.
+func askShards(of backup.Remote) (list []shardRow, err error) {
+	c, err := client.Dial(of, importDialMax)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	r, err := c.Do(shardsAskMax, "RAFT", "SHARD", "LIST")
+	if client.Refused(err) {
+		return nil, nil
+	}
+	for _, row := range r.List {
+		list = append(list, row.Pairs())
+	}
+	return list, err
+}
+
+// restingShards is askShards for tools that need each slot to stay where it is.
+func restingShards(of backup.Remote) ([]shardRow, error) {
+	list, err := askShards(of)
+	for _, s := range list {
+		if s["state"] != "ok" {
+			return nil, fmt.Errorf("shard %s is %s; try again when redoubt status shows all shards as ok", s["shard"], s["state"])
+		}
+	}
+	return list, err
+}
+
+// writeShards adds the shards to the output of redoubt status. It returns errNotServing if some slots are not served.
+func writeShards(w io.Writer, of backup.Remote) (verdict error) {
+	list, err := askShards(of)
+	if len(list) == 0 {
+		return err
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "\nSHARD\tSTATE\tLEADER\tKEYS\tBYTES\tSLOTS")
+	for _, s := range list {
+		fmt.Fprintln(table, strings.Join([]string{s["shard"], s["state"], s["leader"], s["keys"], s["bytes"], s["slots"]}, "\t"))
+		if s["leader"] == "" || s["state"] == "restored" || s["lost"] != "" {
+			verdict = errNotServing
+		}
+	}
+	for _, s := range list {
+		for _, field := range []string{"wanted", "copying", "lost", "follows", "fault"} {
+			if s[field] != "" {
+				fmt.Fprintf(table, "Shard %s, %s: %q\n", s["shard"], field, s[field])
+			}
+		}
+	}
+	return cmp.Or(table.Flush(), verdict)
+}
+
+// backupAll writes a file for each shard into a new folder. Each slot is in exactly one of them, or no folder is left.
+func backupAll(from backup.Remote, folder string) (err error) {
+	before, err := restingShards(from)
+	if err != nil || len(before) == 0 {
+		return cmp.Or(err, errors.New("--all needs a cluster of shards, and a user that may run RAFT SHARD"))
+	}
+	if err := os.Mkdir(folder, 0o700); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, os.RemoveAll(folder))
+		}
+	}()
+	for i, s := range before {
+		leader, file := from, filepath.Join(folder, fmt.Sprintf("shard-%d.backup", i+1))
+		leader.Address = s["leader"]
+		h, err := workshop().Take(leader, 0, file, nil)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(os.Stderr, "Backed up revision %d of shard %s, slots %s, to %s\n", h.Revision, s["shard"], s["slots"], file)
+	}
+	after, err := restingShards(from)
+	if err == nil && !slices.EqualFunc(before, after, func(a, b shardRow) bool { return a["slots"] == b["slots"] && a["epochs"] == b["epochs"] }) {
+		err = errors.New("slots have moved meanwhile, so the files would not fit together; try again")
+	}
+	return cmp.Or(err, datadir.Sync(filepath.Dir(filepath.Clean(folder))))
+}
+
+// shardPipes are a client.Pipe to each shard, or to the one node of a group that is alone.
+type shardPipes struct {
+	conns []*client.Conn
+	pipes []*client.Pipe
+	slots []slot.Set
+	table *command.Table
+}
+
+func dialShards(to backup.Remote) (*shardPipes, error) {
+	list, err := restingShards(to)
+	if err != nil {
+		return nil, err
+	}
+	if len(list) == 0 {
+		list = []shardRow{{"leader": to.Address}}
+	}
+	p := &shardPipes{table: command.NewTable(command.Families()...), slots: make([]slot.Set, len(list))}
+	for i, s := range list {
+		to.Address = s["leader"]
+		c, err := client.Dial(to, importDialMax)
+		if err == nil {
+			p.conns, p.pipes = append(p.conns, c), append(p.pipes, c.Pipe())
+			err = p.slots[i].UnmarshalText([]byte(s["slots"]))
+		}
+		if err != nil {
+			p.Close()
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+// Send sends a command to the shard of its keys. One without keys goes to all, except FUNCTION, which the first shard passes on.
+func (p *shardPipes) Send(name string, args [][]byte) error {
+	n, spec := slot.None, p.table.Lookup(args[0])
+	if len(p.pipes) == 1 || spec != nil && spec.Name == "FUNCTION" {
+		return p.pipes[0].Send(name, args)
+	}
+	if spec != nil && len(spec.Sub) > 0 && len(args) > 1 {
+		spec = spec.Lookup(args[1])
+	}
+	var err error
+	if spec != nil && spec.Arity.Allows(len(args)) {
+		if n, err = spec.Slot(args, n); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	if n != slot.None { // if no shard has the slot, the first one says so
+		return p.pipes[max(0, slices.IndexFunc(p.slots, func(s slot.Set) bool { return s.Has(n) }))].Send(name, args)
+	}
+	for _, pipe := range p.pipes {
+		err = cmp.Or(err, pipe.Send(name, args))
+	}
+	return err
+}
+
+// Wait returns when all commands are answered.
+func (p *shardPipes) Wait() (err error) {
+	for _, pipe := range p.pipes {
+		err = cmp.Or(err, pipe.Wait())
+	}
+	return err
+}
+
+// Close ends the connections.
+func (p *shardPipes) Close() {
+	for _, c := range p.conns {
+		c.Close()
+	}
+}

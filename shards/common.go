@@ -1,0 +1,249 @@
+package shards
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// Users, functions and the directives of all nodes belong to the first shard. A change runs there, and the others copy all of it: at once if they
+// can be reached, and otherwise when they see that the first shard has another hash.
+
+// commonState is a keyspace.Common, with the parts of the state from which it was made.
+type commonState struct {
+	encoded []byte
+	hash    uint64
+
+	serial    uint64
+	libraries []keyspace.Library
+	config    [][2]string
+}
+
+// ownCommon returns what this node has now. It is encoded again only after a change.
+func (c *Cluster) ownCommon() (now commonState, err error) {
+	var users []keyspace.User
+	err = read(c.machine, func(s *keyspace.Space) {
+		view := s.View(0, 0, 0, false)
+		now = commonState{serial: s.UsersSerial(), libraries: view.Libraries(), config: s.Config()}
+		if old := c.common.Load(); old != nil && old.serial == now.serial && slices.Equal(old.libraries, now.libraries) && slices.Equal(old.config, now.config) {
+			now = *old
+		} else {
+			users, _ = s.Users()
+		}
+	})
+	if err == nil && now.encoded == nil {
+		now.encode(users)
+		c.common.Store(&now)
+	}
+	return now, err
+}
+
+func (s *commonState) encode(users []keyspace.User) {
+	var all keyspace.Common
+	pair := func(name, text string) [2][]byte { return [2][]byte{[]byte(name), []byte(text)} }
+	for _, u := range users {
+		if keyspace.IsCommonUser(u.Name) {
+			all.Users = append(all.Users, pair(u.Name, u.Line))
+		}
+	}
+	for _, l := range s.libraries {
+		all.Libraries = append(all.Libraries, pair(l.Name, l.Code))
+	}
+	defaults := conf.Default().View()
+	for _, d := range conf.Directives() {
+		if !members.IsShared(&d) {
+			continue
+		}
+		value := defaults.Canonical(d.Name)
+		if i := slices.IndexFunc(s.config, func(p [2]string) bool { return p[0] == d.Name }); i >= 0 {
+			value = s.config[i][1]
+		}
+		all.Directives = append(all.Directives, pair(d.Name, value))
+	}
+	s.encoded = slot.Encode(&all)
+	s.hash = xxhash.Sum64(s.encoded)
+}
+
+// followCommon copies from the first shard if either side has changed. The hashes need not be equal afterwards: the two programs may know
+// different directives.
+func (c *Cluster) followCommon(t *slot.Table) error {
+	first, fresh := c.lastHello(t.First())
+	if t.Self == t.First() || !fresh {
+		return nil
+	}
+	own, err := c.ownCommon()
+	if err != nil || own.hash == first.Common || c.compared == (compared{own.hash, first.Common, c.machine.Follows()}) {
+		return err
+	}
+	if err := c.copyCommon(); err != nil {
+		return err
+	}
+	own, err = c.ownCommon()
+	c.compared = compared{own.hash, first.Common, c.machine.Follows()}
+	return err
+}
+
+// compared is how both sides were after the last copy.
+type compared struct {
+	own, first uint64
+	follows    bool
+}
+
+// copyCommon returns when this node has all that the first shard had before the call.
+func (c *Cluster) copyCommon() error {
+	c.copying.Lock()
+	defer c.copying.Unlock()
+	for {
+		t := c.machine.Slots()
+		if t == nil || t.Self == t.First() {
+			return nil
+		}
+		a, err := c.ask(t.First(), askMax, "COMMON", question{Sure: true})
+		if err != nil {
+			return err
+		}
+		if own, err := c.ownCommon(); err != nil || a.Serial == t.FirstUsers && bytes.Equal(own.encoded, a.Data) {
+			return err
+		}
+		if err := c.change(slot.Change{Op: slot.Common, Count: t.Commons, Number: a.Serial}, a.Data); !is(err, slot.ErrOutdated) {
+			return err
+		}
+	}
+}
+
+// RunCommon runs FUNCTION, or a request that changes users or directives, in the first shard. It returns the reply in RESP2 when this node has the
+// change. It blocks.
+func (c *Cluster) RunCommon(args [][]byte) ([]byte, error) {
+	t := c.machine.Slots()
+	if t == nil || t.Doubt {
+		return c.submit(0, args...)
+	}
+	a, err := c.ask(t.First(), askMax, "RUN", question{Args: args})
+	if err != nil {
+		return nil, err
+	}
+	if c.copyCommon() != nil {
+		return nil, errUndecided
+	}
+	return a.Data, nil
+}
+
+// runCommon is RunCommon in the first shard.
+func (c *Cluster) runCommon(args [][]byte) ([]byte, error) {
+	t := c.machine.Slots()
+	if t == nil || t.Self != t.First() || !isCommon(args) { // a request that apply does not know would stop all members
+		return nil, errQuestion
+	}
+	reply, err := c.submit(0, args...)
+	if client.Refused(err) {
+		reply, err = c.repeated(args, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	spread := make(chan struct{})
+	c.Go(func() {
+		defer close(spread)
+		_ = each(t, func(_ int, id uint64) error { // a shard that fails now copies later
+			_, err := c.ask(id, askMax, "COPY", question{})
+			return err
+		})
+	})
+	select {
+	case <-spread:
+	case <-time.After(helloMax):
+	case <-c.life.Done():
+	}
+	return reply, nil
+}
+
+func isCommon(args [][]byte) bool {
+	if len(args) < 2 {
+		return false
+	}
+	name, sub := string(args[0]), strings.ToLower(string(args[1]))
+	ascii := len(sub) == len(args[1])
+	return name == command.ChangeUsers || name == command.Configure || name == "FUNCTION" && ascii && slices.Contains([]string{"load", "delete", "flush", "restore"}, sub)
+}
+
+// repeated turns the refusal of FUNCTION into a success if the libraries are as the command wants them. Some clients send it to every shard.
+func (c *Cluster) repeated(args [][]byte, refusal error) ([]byte, error) {
+	own, err := c.ownCommon()
+	if err != nil || len(args) < 3 {
+		return nil, refusal
+	}
+	find := func(code string) int {
+		return slices.IndexFunc(own.libraries, func(l keyspace.Library) bool { return l.Code == code })
+	}
+	exists, done := strings.HasSuffix(refusal.Error(), "already exists"), false
+	switch strings.ToLower(string(args[1])) {
+	case "load":
+		if i := find(string(args[2])); exists && i >= 0 {
+			return resp.BulkString(own.libraries[i].Name).Encode(resp.RESP2), nil
+		}
+	case "delete":
+		done = refusal.Error() == "ERR Library not found"
+	case "restore":
+		codes, _ := keyspace.ParseLibraries(args[2])
+		done = exists && !slices.ContainsFunc(codes, func(code string) bool { return find(code) < 0 })
+	}
+	if !done {
+		return nil, refusal
+	}
+	return resp.OK().Encode(resp.RESP2), nil
+}
+
+// usersChanged is the reply to a change of users that has to be made again.
+const usersChanged = ":0"
+
+// ProposeUsers is commit.Writer.Ask for command.ChangeUsers. Lines that all shards have go to the first one.
+func (c *Cluster) ProposeUsers(request [][]byte) (string, error) {
+	var common, own [][]byte
+	for pair := range slices.Chunk(request[2:], 2) {
+		if keyspace.IsCommonUser(string(pair[0])) {
+			common = append(common, pair...)
+		} else {
+			own = append(own, pair...)
+		}
+	}
+	t, serial := c.usersSerial()
+	switch {
+	case t == nil || t.Doubt || len(common) == 0:
+		return c.o.Writer.Ask(request)
+	case !bytes.Equal(serial, request[1]):
+		return usersChanged, nil
+	case t.Self == t.First():
+		common, own = request[2:], nil
+	default:
+		serial = strconv.AppendUint(nil, t.FirstUsers, 10)
+	}
+	reply, err := c.RunCommon(append([][]byte{request[0], serial}, common...))
+	if err != nil {
+		return "", errors.New(strings.TrimPrefix(err.Error(), "ERR "))
+	}
+	if text := string(bytes.TrimSpace(reply)); text == usersChanged || len(own) == 0 {
+		return text, nil
+	}
+	_, serial = c.usersSerial()
+	return c.o.Writer.Ask(append([][]byte{request[0], serial}, own...))
+}
+
+// usersSerial returns the serial of this group's users, and the table of the same moment. Without a state the serial is nil.
+func (c *Cluster) usersSerial() (t *slot.Table, serial []byte) {
+	t = c.machine.Slots()
+	_ = read(c.machine, func(s *keyspace.Space) { t, serial = s.Slots(), strconv.AppendUint(nil, s.UsersSerial(), 10) })
+	return t, serial
+}

@@ -1,0 +1,114 @@
+package shards
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// This file has the commands for a shard whose group is lost.
+
+// rejoin lets a restored shard serve again. It does not happen by itself, since a backup may also be restored for a look at it, beside the shard
+// that still runs. addresses are those of shards that were restored elsewhere too.
+func (c *Cluster) rejoin(addresses [][]byte) error {
+	t, own := c.machine.Slots(), c.o.Group()
+	if t == nil || !t.Doubt {
+		return errors.New("this group is not a shard that was restored")
+	}
+	for _, address := range addresses {
+		a, _, err := c.askAt(string(address), askMax, "HELLO", &question{Cluster: t.Cluster})
+		if err == nil && a.Hello.Table != nil {
+			err = c.locate(a.Hello)
+		}
+		if err != nil {
+			return atAddress(string(address), err)
+		}
+	}
+	for version := uint64(0); ; version = t.Version { // the others may know of more shards
+		if t = c.machine.Slots(); t == nil || t.Shard(t.Self) == nil {
+			return errors.New("the cluster has removed this shard: RAFT SHARD ALONE makes its keys readable")
+		}
+		if t.Version == version {
+			break
+		}
+		err := c.checkGone(t, own.ID)
+		if err == nil {
+			err = c.changeAll(t, slot.Change{Op: slot.Fence, Shard: t.Self}, t.Self)
+		}
+		if now := c.machine.Slots(); err != nil && now != nil && now.Version == t.Version {
+			return err
+		}
+	}
+	if err := c.changeAll(t, slot.Change{Op: slot.Locate, Shard: t.Self, Addresses: own.addresses()}, 0); err != nil {
+		return err
+	}
+	if !t.Lost.Empty() {
+		c.o.Log.Error("This shard got slots after its backup was made, and their keys are lost. RAFT SHARD MOVE to this shard has it serve them empty", "slots", t.Lost)
+	}
+	return c.change(slot.Change{Op: slot.Trust}, nil)
+}
+
+func (c *Cluster) locate(h *Hello) error {
+	if err := c.learn(h.Table); err != nil {
+		return err
+	}
+	return c.change(slot.Change{Op: slot.Locate, Shard: h.Table.Self, Addresses: h.addresses()}, nil)
+}
+
+// checkGone returns an error if a member of the group that this one replaces still answers, at any address that a shard knows.
+func (c *Cluster) checkGone(t *slot.Table, group uint64) error {
+	known := make([][]string, len(t.Shards))
+	err := each(t, func(i int, id uint64) error {
+		h, err := c.greet(id, true)
+		if err == nil && h.Table.Shard(t.Self) != nil {
+			known[i] = h.Table.Shard(t.Self).Addresses
+		}
+		return err
+	})
+	for _, address := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(known...)))) {
+		if c.runs(address, t, t.Self, group) {
+			return errors.New("this shard still runs at " + address + ": stop all of its old members for good first")
+		}
+	}
+	for _, s := range t.Shards { // a shard that does not answer may have been removed
+		if h, fresh := c.lastHello(s.ID); fresh {
+			err = cmp.Or(c.learn(h.Table), err)
+		}
+	}
+	return err
+}
+
+// runs reports whether the node at an address is a member of a shard, and of another group than but. A node that is starting may be one.
+func (c *Cluster) runs(address string, t *slot.Table, id, but uint64) bool {
+	a, _, err := c.askAt(address, askMax, "HELLO", &question{Cluster: t.Cluster, To: id})
+	if err != nil {
+		return strings.HasPrefix(err.Error(), "LOADING")
+	}
+	return a.Hello.ID != but
+}
+
+// forget removes a shard that is lost for good. The first shard serves its slots, empty.
+func (c *Cluster) forget(t *slot.Table, name string) error {
+	id, err := c.find(t, name)
+	if err != nil {
+		return err
+	}
+	for _, address := range c.addresses(t, id) {
+		if c.runs(address, t, id, 0) {
+			return errors.New(address + " answers, and FORCE would lose its keys: remove the shard without FORCE, or see `redoubt recover`")
+		}
+	}
+	if err := c.changeAll(t, slot.Change{Op: slot.Fence, Shard: id}, id); err != nil {
+		return err
+	}
+	if err := c.change(slot.Change{Op: slot.Forget, Shard: id}, nil); err != nil {
+		return err
+	}
+	c.o.Log.Warn("A shard was removed by force. This one serves its slots, without their keys", "shard", members.FormatID(id))
+	c.announce()
+	return nil
+}

@@ -1,0 +1,71 @@
+package shards
+
+import (
+	"bufio"
+	"bytes"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+func TestPlan(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for _, c := range []struct {
+		shards, leaving int
+		hot             int64 // bytes of one slot
+	}{{3, -1, 0}, {10, -1, 0}, {333, -1, 0}, {4, 1, 0}, {3, -1, 1 << 40}} {
+		sizes := make([]Size, slot.Count)
+		for n := range sizes {
+			sizes[n].Bytes = 5000 + rng.Int64N(2000)
+		}
+		sizes[7].Bytes += c.hot
+		list := make([]holding, c.shards)
+		list[0].slots = slot.Range(0, slot.Count-1)
+		for round := range 3 {
+			if round == 1 && c.leaving > 0 {
+				list[c.leaving].leaving = true
+			}
+			plan(list, sizes, round != 1)
+			var moved slot.Set
+			least, most, count := int64(math.MaxInt64), int64(0), 0
+			for _, h := range list {
+				if moved = moved.With(h.gets); !h.leaving {
+					least, most = min(least, h.bytes), max(most, h.bytes)
+				}
+			}
+			for i, h := range list {
+				if list[i] = (holding{slots: h.slots.Without(moved).With(h.gets), leaving: h.leaving}); !h.leaving {
+					count += list[i].slots.Len()
+				}
+			}
+			if count != slot.Count || c.hot == 0 && most > least+least/10 || round == 2 && moved.Len() > c.shards {
+				t.Errorf("%+v, round %d: %d slots, %d to %d bytes a shard, %d slots move", c, round, count, least, most, moved.Len())
+			}
+		}
+	}
+}
+
+// FuzzReadReply: a reply is a beginning of what was sent, and is found again in front of another one.
+func FuzzReadReply(f *testing.F) {
+	for _, p := range []resp.Protocol{resp.RESP2, resp.RESP3} {
+		reply := resp.Array(resp.Map(resp.OK(), resp.Null()), resp.BulkString("*1\r\n"), resp.Set(resp.Double(1)), resp.Verbatim("a"), resp.NullArray()).Encode(p)
+		if got, err := readReply(bufio.NewReader(bytes.NewReader(reply))); err != nil || !bytes.Equal(got, reply) {
+			f.Errorf("%q is read as %q, %v", reply, got, err)
+		}
+		f.Add(reply)
+	}
+	f.Fuzz(func(t *testing.T, sent []byte) {
+		reply, err := readReply(bufio.NewReader(bytes.NewReader(sent)))
+		if err != nil {
+			return
+		}
+		again, err := readReply(bufio.NewReader(strings.NewReader(string(reply) + "+OK\r\n")))
+		if err != nil || !bytes.HasPrefix(sent, reply) || !bytes.Equal(again, reply) {
+			t.Errorf("%q is read as %q, and that as %q, %v", sent, reply, again, err)
+		}
+	})
+}

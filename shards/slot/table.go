@@ -1,0 +1,146 @@
+package slot
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+)
+
+// ShardsMax is how many shards a cluster may have. Each node asks every other shard once a second.
+const ShardsMax = 1000
+
+// Table is what the log of one shard says about its cluster. A group that is alone has none. Nobody changes a table: Apply makes the next one.
+// Tables are stored and sent as JSON, so the names in the tags never change.
+type Table struct {
+	Cluster uint64 `json:"cluster"`
+	Self    uint64 `json:"self"`
+
+	// Only the first shard adds and removes shards. The others copy the list with the highest version.
+	Shards  []Shard `json:"shards"`
+	Version uint64  `json:"version"`
+
+	Spans   Spans  `json:"spans"`   // certain for the shard's own slots, and perhaps outdated for others
+	Changed uint64 `json:"changed"` // the shard's revision when it last took or lost slots
+
+	Wanted Set   `json:"wanted"` // slots that the operator has sent here, and that have not arrived
+	In     *Move `json:"in"`     // slots that are being copied to this shard
+	Out    *Move `json:"out"`    // slots that this shard has given away; it does not know yet whether they were taken
+
+	Stale  Set    `json:"stale"`  // slots that may have old keys here. Invariant: none of them is served or copied
+	Sweeps uint64 `json:"sweeps"` // counts Swept, so that a late one has no effect
+
+	Doubt bool `json:"doubt"` // the state is from a backup, or the cluster has given this shard up: it serves no slot
+	Lost  Set  `json:"lost"`  // own slots that arrived after the backup from which the state is
+
+	Commons    uint64 `json:"commons"`     // counts Common, so that a late one has no effect
+	FirstUsers uint64 `json:"first-users"` // the serial that the copied users had in the first shard
+
+	served  Set
+	foreign *Set
+}
+
+// Shard is a group in the list of shards.
+type Shard struct {
+	ID        uint64   `json:"id"`
+	Addresses []string `json:"addresses"`        // of its members, for clients. Each shard keeps them up to date itself
+	Leaving   bool     `json:"leaving,omitzero"` // it takes no slots, and is removed when it has none
+}
+
+// Move is one attempt to move slots.
+type Move struct {
+	Number uint64 `json:"number"` // random, and never used again
+	Slots  Set    `json:"slots"`
+	Other  uint64 `json:"other"` // the shard at the other end
+	Epoch  uint64 `json:"epoch"` // the highest one of the slots when the copy began
+
+	// The source must give the slots below the revision at which the target began. So a key never gets a revision that it had before.
+	Revision uint64 `json:"revision"` // In: at which the target began. Out: at which the source gave the slots
+	Time     int64  `json:"time"`     // log time at that moment
+
+	// Only the target has these.
+	Pages   uint64 `json:"pages,omitzero"`   // applied so far
+	Place   []byte `json:"place,omitzero"`   // where the next page begins; nil in the middle of a page that takes several requests
+	Closing bool   `json:"closing,omitzero"` // the copy has caught up, and the source is asked to give the slots
+}
+
+// UnmarshalJSON reads a table, and refuses one that the methods could not use.
+func (t *Table) UnmarshalJSON(text []byte) error {
+	type fields Table
+	if err := json.Unmarshal(text, (*fields)(t)); err != nil {
+		return err
+	}
+	if !t.Spans.valid() || len(t.Shards) == 0 || len(t.Shards) > ShardsMax {
+		return errors.New("a table needs shards, and an owner for each slot")
+	}
+	t.derive()
+	return nil
+}
+
+// derive computes the fields that follow from the others.
+func (t *Table) derive() {
+	t.served, t.foreign = t.Spans.Of(t.Self).Without(t.Lost), nil
+	if t.Out != nil {
+		t.served = t.served.Without(t.Out.Slots)
+	}
+	if t.Doubt {
+		t.served = Set{}
+	}
+	foreign := t.Stale
+	if t.In != nil {
+		foreign = foreign.With(t.In.Slots)
+	}
+	if !foreign.Empty() {
+		t.foreign = &foreign
+	}
+}
+
+// Serves reports whether requests for a slot are served here. A nil table serves all.
+func (t *Table) Serves(n int) bool { return t == nil || t.served.Has(n) }
+
+// ServesKey is Serves for the slot of a key.
+func (t *Table) ServesKey(key []byte) bool { return t == nil || t.served.HasKey(key) }
+
+// Served returns the slots that are served here.
+func (t *Table) Served() Set {
+	if t == nil {
+		return Range(0, Count-1)
+	}
+	return t.served
+}
+
+// Foreign returns the slots whose keys here are only a part of a copy, or left from before a move. It is nil if there are none.
+func (t *Table) Foreign() *Set {
+	if t == nil {
+		return nil
+	}
+	return t.foreign
+}
+
+// First returns the shard from which the cluster grew.
+func (t *Table) First() uint64 { return t.Shards[0].ID }
+
+// Shard returns a shard of the list, or nil.
+func (t *Table) Shard(id uint64) *Shard {
+	if i := slices.IndexFunc(t.Shards, func(s Shard) bool { return s.ID == id }); i >= 0 {
+		return &t.Shards[i]
+	}
+	return nil
+}
+
+// Stays reports whether a shard is in the list, and is not leaving.
+func (t *Table) Stays(id uint64) bool {
+	s := t.Shard(id)
+	return s != nil && !s.Leaving
+}
+
+// Bare reports whether the shard has no slot and no key.
+func (t *Table) Bare() bool { return t.Spans.Of(t.Self).Empty() && t.In == nil && t.Stale.Empty() }
+
+// Encode returns a table, a change, or any other value that JSON can hold.
+func Encode(v any) []byte {
+	text, err := json.Marshal(v)
+	if err != nil {
+		panic("slot: " + err.Error())
+	}
+	return text
+}

@@ -1,0 +1,104 @@
+package sm
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// A node sends a client to the right shard before it proposes or reads. But slots may move meanwhile, so each request is judged again where it
+// runs, with the store's lock held. Only this second judgement keeps two shards from serving one slot.
+
+// misplaced returns the reply to a command that this shard may not apply, or none.
+func (x *execution) misplaced(t *slot.Table, spec *command.Spec) resp.Value {
+	if spec.Flags&(command.Internal|command.Undoable) == command.Internal { // expiry and eviction name keys of any slots
+		if slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool { return !t.ServesKey(x.args[i]) }) {
+			return command.ErrorReply(command.ErrMoving)
+		}
+		return resp.None
+	}
+	n, err := spec.InShard(t, x.args, slot.None)
+	return x.m.verdictOn(t, n, err)
+}
+
+// verdictOn returns the reply to a request whose slot is n, or none if it may run.
+func (m *Machine) verdictOn(t *slot.Table, n int, err error) resp.Value {
+	switch {
+	case err != nil:
+		return command.ErrorReply(err)
+	case n == slot.None || t.Serves(n):
+		return resp.None
+	case m.o.Redirect == nil:
+		return command.ErrorReply(command.ErrMoving)
+	}
+	return m.o.Redirect(t, n)
+}
+
+// refusesMulti looks at a MULTI block before any of it runs. If this shard may not apply it, refusesMulti skips and answers it. It leaves a
+// damaged block to multi.
+func (x *execution) refusesMulti(t *slot.Table, op *LocalOp) bool {
+	d, n := x.d, slot.None
+	var fault error
+	for range d.count(guardSizeMin) {
+		of := slot.Of(d.guard().Key)
+		if n != slot.None && of != n {
+			fault = command.ErrCrossSlot
+		}
+		n = of
+	}
+	for range d.count(opSizeMin) {
+		kind := d.byte()
+		if kind == opSlot {
+			continue
+		}
+		if _, x.args = d.command(x.args[:0]); d.bad || kind != opCommand {
+			return false
+		}
+		if spec, err := x.lookup(x.args); fault == nil && err == nil && spec.Arity.Allows(len(x.args)) {
+			n, fault = spec.InShard(t, x.args, n)
+		}
+	}
+	refusal := x.m.verdictOn(t, n, fault)
+	if d.bad || refusal.IsNone() {
+		return false
+	}
+	if x.d = d; op != nil {
+		x.local.Out = refusal.Append(x.local.Out, op.Proto)
+	}
+	return true
+}
+
+// readInShard runs a reading handler if this shard serves its keys. A long read releases the lock, so it is judged again at its end.
+func (m *Machine) readInShard(t *slot.Table, c *command.ReadCall, spec *command.Spec) (resp.Value, error) {
+	n, err := spec.InShard(t, c.From(0), slot.None)
+	if refusal := m.verdictOn(t, n, err); !refusal.IsNone() {
+		return refusal, nil
+	}
+	if c.View.Revision() < wholeSince(t, n) {
+		if c.View.Past() {
+			return resp.None, mvcc.ErrCompacted
+		}
+		return resp.None, command.ErrMoving
+	}
+	v, err := spec.Read(c)
+	if now := c.View.Slots(); now != t && now != nil && !spec.Keys.None() {
+		if refusal := m.verdictOn(now, n, nil); !refusal.IsNone() {
+			return refusal, nil
+		}
+		if wholeSince(now, n) != wholeSince(t, n) {
+			return resp.None, command.ErrMoving
+		}
+	}
+	return v, err
+}
+
+// wholeSince returns the revision since which this shard has all keys of a slot. For slot.None it is that for all of its slots.
+func wholeSince(t *slot.Table, n int) uint64 {
+	if n == slot.None {
+		return t.Changed
+	}
+	return t.Spans.At(n).Since
+}

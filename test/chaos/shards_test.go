@@ -1,0 +1,171 @@
+package chaos
+
+import (
+	"errors"
+	"flag"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// With -shards there are two groups. All keys of the workloads have one tag, whose slot moves to and fro without a rest, so a fault may meet any
+// step of a move. Each fault happens to one of the groups.
+var sharded = flag.Bool("shards", false, "run two shards, between which the keys move all the time")
+
+const (
+	movingTag, movingSlot = "{c}", "7365"
+	firstTag              = "{a}" // stays in the first shard
+	secondTag, secondSlot = "{b}", "3300"
+	ballast               = "1500" // members of a set that moves along, so that a copy has several pages
+)
+
+// groups returns how many groups the run has.
+func groups() int {
+	if *sharded {
+		return 2
+	}
+	return 1
+}
+
+// addShard starts the second group.
+func (tr *trial) addShard() {
+	second := &trial{T: tr.T, dir: filepath.Join(tr.dir, "second"), net: tr.net, base: voters + 1, tag: secondTag, faultMax: tr.faultMax, began: tr.began,
+		clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks)}
+	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: tr.rig.Args, Patience: startMax}
+	second.startGroup()
+	tr.shards, tr.tag = append(tr.shards, second), firstTag
+	if second.shards = tr.shards; second.disks == nil {
+		tr.disks = nil
+	}
+	for _, args := range [][]string{
+		{"EVAL", "for i=1," + ballast + " do redis.call('SADD',KEYS[1],i) end", "1", movingTag + "ballast"},
+		{"RAFT", "SHARD", "ADD", second.rig.Nodes[0].Addr()},
+	} {
+		if _, err := tr.rig.Nodes[0].Do(args...); err != nil {
+			tr.Fatal(err)
+		}
+	}
+	_, err := second.rig.Nodes[0].Do("SCRIPT", "LOAD", bucketScript)
+	if err := errors.Join(err, second.fetch(secondTag, secondSlot)); err != nil {
+		tr.Fatal(err)
+	}
+	// Shards have no leases, and each has a log of changes of its own.
+	tr.works = slices.DeleteFunc(tr.works, func(w workload) bool { return w.name == leases().name || w.name == followers().name })
+}
+
+// fetch returns when this group serves a slot.
+func (tr *trial) fetch(tag, slot string) error {
+	asked := 0
+	return tr.until(startMax, func() error {
+		asked++
+		n := tr.voters()[asked%voters]
+		_, err := n.Do("EXISTS", tag)
+		if err != nil {
+			_, _ = n.Do("RAFT", "SHARD", "MOVE", slot, n.Addr()) // it is said again until it has worked
+		}
+		return err
+	})
+}
+
+// keepMoving moves the keys until stop is called, which returns how often they have moved.
+func (tr *trial) keepMoving() (stop func() int) {
+	var ended atomic.Bool
+	moves := make(chan int)
+	go func() {
+		n := 0
+		for ; *sharded && !ended.Load() && !tr.Failed(); n++ {
+			tr.moving.Lock()
+			if err := tr.shards[(n+1)%2].fetch(movingTag, movingSlot); err != nil {
+				list, _ := tr.rig.Nodes[0].Shards()
+				tr.Errorf("the slot does not move: %v\n%v", err, list)
+			}
+			tr.moving.Unlock()
+		}
+		moves <- n
+	}()
+	return func() int {
+		ended.Store(true)
+		return <-moves
+	}
+}
+
+// follow has a client go to the shard that MOVED names, and there to the node at its own place.
+func (tr *trial) follow(c *client) {
+	for i, g := range tr.shards {
+		if at := slices.Index(g.voters(), c.node); at >= 0 && c.moved {
+			c.close()
+			c.node, c.moved = tr.shards[1-i].voters()[at], false
+		}
+	}
+}
+
+func shardFaults() []fault {
+	if !*sharded {
+		return nil
+	}
+	return []fault{
+		{"kill -9 the leaders of both shards", nothing, func(l *lane) error {
+			first, second := lane{trial: l.shards[0], rng: l.rng}, lane{trial: l.shards[1], rng: l.rng}
+			return l.kill(first.leader(), second.leader())
+		}},
+		{"cut the shards apart", cuts, (*lane).cutShards},
+		{"restore a shard from an old backup", nothing, (*lane).restoreShard},
+	}
+}
+
+func (l *lane) cutShards() (err error) {
+	defer l.net.heal()
+	for from := range voters + 1 {
+		for to := range voters + 1 {
+			err = errors.Join(err, l.net.cut(from, voters+1+to))
+		}
+	}
+	l.some(3 * l.faultMax)
+	return err
+}
+
+// restoreShard replaces a group by a backup from when it had the keys. They have moved on since, so clients must not see their old values.
+func (l *lane) restoreShard() error {
+	l.shards[0].moving.Lock()
+	defer l.shards[0].moving.Unlock()
+	file, first, other := filepath.Join(l.dir, "backup"), l.rig.Nodes[0], l.shards[1-slices.Index(l.shards, l.trial)]
+	defer os.Remove(file)
+	insist := func(do func() error) func() error { return func() error { return l.until(startMax, do) } }
+	for _, step := range []func() error{
+		func() error { return l.fetch(movingTag, movingSlot) },
+		insist(func() error { return first.Backup(file) }),
+		insist(func() error {
+			err := errors.Join(other.fetch(movingTag, movingSlot), first.AwaitShards(2))
+			_, stays := other.rig.Nodes[0].Do("EXISTS", movingTag)
+			return errors.Join(err, stays)
+		}),
+		func() error { l.rig.Close(); return first.Restore(file) },
+		func() error { return first.Start() },
+		insist(func() error {
+			_, fault := first.Do("RAFT", "SHARD", "REJOIN")
+			if _, err := first.Do("EXISTS", l.tag); err != nil {
+				return errors.Join(fault, err)
+			}
+			return nil
+		}),
+		func() error { return errors.Join(l.join(l.rig.Nodes[1], first), l.join(l.rig.Nodes[2], first)) },
+	} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return l.rig.AwaitVoters(voters)
+}
+
+// checkErrors fails for errors that docs/guarantees.md and docs/shards.md do not name.
+func (tr *trial) checkErrors(ops []op) {
+	named := strings.Fields("NOQUORUM LOADING BUSY NOSPACE EXECABORT TIMEOUT APPLIED MOVED TRYAGAIN CLUSTERDOWN")
+	for _, o := range ops {
+		if code, _, _ := strings.Cut(o.reply.Text, " "); *sharded && o.reply.Err() != nil && !slices.Contains(named, code) {
+			tr.Errorf("%s: %s", o, o.reply.Text)
+			return
+		}
+	}
+}
