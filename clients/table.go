@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -199,6 +200,9 @@ func (svc *Service) lookup(e *entry, args [][]byte) (*entry, resp.Value) {
 func (svc *Service) inForce(e *entry) (*entry, resp.Value) {
 	if e.Needs != 0 && uint64(e.Needs) > svc.machine.Semantics() {
 		e.stats.Rejected.Add(1)
+		if svc.node.Loading.Load() { // the rest of the log may raise the version
+			return nil, members.LoadingReply
+		}
 		return nil, resp.Error("ERR '" + e.name + "' is in force when all members of the cluster are of a version that has it")
 	}
 	return e, resp.None

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/test/cluster"
 )
 
 // With -shards there are two groups. All keys of the workloads have one tag, whose slot moves to and fro without a rest, so a fault may meet any
