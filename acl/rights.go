@@ -169,7 +169,7 @@ func (s *compiled) judge(id int, args [][]byte, uses []Use) Verdict {
 	}
 	if !s.allKeys {
 		for _, u := range uses {
-			if u.For&notKey == 0 && !s.allowsKey(args[u.At], u.For) {
+			if u.For&notKey == 0 && !s.allowsUse(args, u) {
 				return Verdict{KeyPermission, u.At}
 			}
 		}

@@ -119,6 +119,7 @@ const (
 	Channel                     // messages are sent to this channel or received from it
 	Pattern                     // messages are received from all channels that match the argument
 	EveryKey                    // any key may be read, whatever the argument names: SORT with BY or GET
+	Span                        // with ReadKey or WriteKey: all keys from this argument up to the next one, which is no limit if it is empty
 
 	notKey = Channel | Pattern | EveryKey
 )

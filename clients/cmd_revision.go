@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// revisionCommands declares the commands on revisions, which Redis does not have. REVISION KEY is declared with the commands on keys.
+// revisionCommands declares the commands on revisions, which Redis does not have. REVISION KEY and RANGE are declared with the commands on keys.
 func revisionCommands() []sessionCommand {
 	revision := declare.Spec("REVISION", "", "Returns the current main revision.", "redoubt", "redoubt", command.AtLeast(1), command.Fast, acl.Keyspace)
 	at := declare.Spec("AT", "revision command [arg ...]", "Runs a read command as of a revision.", "redoubt", "redoubt", command.AtLeast(3), command.ReadFlag, acl.Keyspace)
@@ -21,6 +21,7 @@ func revisionCommands() []sessionCommand {
 		{Spec: revision, Run: currentRevision, Subcommands: []sessionCommand{
 			{Spec: info, Run: revisionInfo},
 			{Spec: command.RevisionKey()},
+			{Spec: command.RevisionRange()},
 		}},
 		{Spec: at, Run: readAt},
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/txn"
 )
 
 // Error is an error reply: its text is Redis' own, code first.
@@ -85,6 +86,9 @@ var texts = []struct {
 	{keyspace.ErrDump, errDumpFormat},
 	{mvcc.ErrCompacted, errCompacted},
 	{mvcc.ErrFuture, errFuture},
+	{txn.ErrSyntax, errSyntax},
+	{txn.ErrSpans, "ERR the transaction names too many ranges"},
+	{txn.ErrDeep, "ERR transactions are nested too deeply"},
 	{mvcc.ErrPastTooLarge, errPastLarge},
 }
 

@@ -21,6 +21,7 @@ func Families() [][]Spec {
 		Expires(),
 		Leases(),
 		Revisions(),
+		txns(),
 		Publishing(),
 		Scripts(),
 		Functions(),

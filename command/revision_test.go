@@ -79,15 +79,15 @@ func TestHistoryOfElements(t *testing.T) {
 		HISTORY b FROM 5 = [[5-0 remove g 2]]
 		HISTORY a FROM 3 = [[3-0 put [f 3] 5] [4-0 del nil 0]]
 		SET b x = OK
-		REVISION KEY b = [create_revision 4 mod_revision 6 version 3 lease 0]
-		HISTORY b FROM 5 = [[5-0 remove g 2] [6-0 set x 3]]
+		REVISION KEY b = [create_revision 6 mod_revision 6 version 1 lease 0]
+		HISTORY b FROM 5 = [[5-0 remove g 2] [6-0 set x 1]]
 		RPUSH l 1 2 = 2
 		PERSIST l ; EXPIRE l 9 ; RPUSH l 3 ; RENAME l b ; RPUSH b 4 = 0 ; 1 ; 3 ; OK ; 4
-		REVISION KEY b = [create_revision 4 mod_revision 8 version 5 lease 0]
-		HISTORY b FROM 7 = [[8-3 set list 4] [8-4 put 4 5]]
+		REVISION KEY b = [create_revision 8 mod_revision 8 version 2 lease 0]
+		HISTORY b FROM 7 = [[8-3 set list 1] [8-4 put 4 2]]
 		COMPACT 8 = OK
 		_COMPACT-STEP 100 = OK
-		HISTORY b = [[8-3 set list 5]]
+		HISTORY b = [[8-3 set list 2]]
 	`)
 }
 

@@ -124,6 +124,8 @@ type Keys struct {
 	AccessBy func(args [][]byte) string // returns Access if it depends on the arguments
 	Notes    string                     // explains Access in COMMAND's replies
 	Specs    []KeySpec                  // for COMMAND, if one derived specification cannot say it all
+
+	Uses func(args [][]byte) []acl.Use // returns the permissions that a command on ranges of keys needs
 }
 
 // KeyAt declares one key, at position i.

@@ -55,6 +55,8 @@ func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 		for i := k.First; isKey && i <= last && i < len(argv); i += k.Step {
 			dst = append(dst, acl.Use{At: i, For: need})
 		}
+	case k.Uses != nil:
+		dst = append(dst, k.Uses(argv)...)
 	case k.any():
 		for _, i := range k.Positions(nil, argv) {
 			if need, isKey := needs(s.accessOf(i, argv)); isKey {

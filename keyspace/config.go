@@ -37,6 +37,7 @@ func (tx *Tx) Configure(name, value string) {
 		} else {
 			delete(s.config, name)
 		}
+		s.etcd = etcdFactsOf(s.config)
 	})
 	s.config[name] = value
 	s.useConfig(name, value)
@@ -54,6 +55,7 @@ func (s *Space) useConfig(name, value string) {
 	s.limits.use(name, value)
 	s.scriptLimits.use(name, value)
 	s.bounds = boundsOf(s.config)
+	s.etcd = etcdFactsOf(s.config)
 }
 
 func (s *Space) loadConfig() {

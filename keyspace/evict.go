@@ -74,7 +74,7 @@ type choice struct {
 func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
 	c := choice{Evictor: e, space: s, o: o, decay: s.Uses.load().DecayMinutes, chance: rng{o.Seed}, view: s.Store.View()}
 	for _, b := range c.view.Databases() {
-		if c.count(b.Keyspace) > 0 {
+		if c.count(b.Keyspace) > 0 && !s.spares(o.Policy, b.Database) {
 			c.dbs = append(c.dbs, b)
 		}
 	}
@@ -111,7 +111,7 @@ func (s *Space) Evictable(p Policy) bool {
 		return s.Volatile() > 0
 	}
 	v := s.Store.View()
-	return slices.ContainsFunc(v.Databases(), func(b mvcc.DatabaseBinding) bool { return v.Len(b.Keyspace) > 0 })
+	return slices.ContainsFunc(v.Databases(), func(b mvcc.DatabaseBinding) bool { return v.Len(b.Keyspace) > 0 && !s.spares(p, b.Database) })
 }
 
 // count returns how many keys of the keyspace the policy allows to evict.
@@ -130,7 +130,7 @@ func (c *choice) enough() bool { return c.bytes >= c.o.Bytes || len(c.victims) >
 // take makes a key a victim, unless it has changed since it was seen or is one already.
 func (c *choice) take(db uint32, ref mvcc.Ref, mod uint64) bool {
 	_, it, ok := c.space.Store.ByRef(ref)
-	if !ok || it.Mod.Main != mod || c.going(it) {
+	if !ok || it.Mod.Main != mod || c.going(it) || c.space.spares(c.o.Policy, db) {
 		return false
 	}
 	v := Victim{DB: db, Key: slices.Clone(it.Key), Ref: ref, Mod: mod, Bytes: c.space.Store.KeyMemory(ref)}

@@ -50,6 +50,7 @@ type Space struct {
 	config    map[string]string // directives of the whole cluster
 	limits    compactLimits     // the directives among them that limit compact forms
 	bounds    bounds            // and those that limit requests
+	etcd      etcdFacts         // and those about etcd's clients
 	texts     texts             // scripts and libraries of functions
 	users     users
 

@@ -51,6 +51,7 @@ func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 	tx.space, tx.mv, tx.batch, tx.undo = s, b.Tx(), b, undo
 	tx.now, tx.passed, tx.counted, tx.rng.state, tx.views.state, tx.newsBefore = now, now, now, seed, ^seed, len(s.news.list)
 	tx.lastMicros = s.micros
+	s.Store.TypesBeginGenerations(tx.Since(SemanticsOfTxn))
 	tx.allowance = mvcc.Allow(s.bounds.resultBytes)
 	tx.work.steps = &tx.steps
 	s.budget.Reset(s.bounds.requestSteps)

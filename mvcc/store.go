@@ -31,6 +31,7 @@ type Store struct {
 	seed    uint64
 
 	milestones milestones
+	typesBegin bool // see TypesBeginGenerations
 
 	published atomic.Uint64
 	applied   atomic.Uint64

@@ -125,6 +125,9 @@ func (tx *Tx) next(ks Keyspace, key []byte, a Attr) (ref uint32, c *cell, u *und
 		if c.collection() {
 			c.version += s.collection(c.handle()).changes // the generation continues
 		}
+		if n.Old.Type != a.Type && s.typesBegin {
+			c.createMain, c.createSub, c.version = rev.Main, rev.Sub, 0
+		}
 	}
 	s.rise(sp, c, rev, a)
 	n.Ref, n.Key = Ref(ref), s.key(c)

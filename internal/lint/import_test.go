@@ -44,7 +44,8 @@ var mayImport = map[string]string{
 	"script":     "resp resp/words",
 	"script/lua": "internal/exact",
 
-	"command": "shards/slot keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
+	"txn":     "keyspace mvcc acl resp",
+	"command": "txn shards/slot keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
 	"sm":      "shards/slot command keyspace mvcc lease acl resp",
 
 	// Raft knows entries as bytes only.
@@ -80,8 +81,13 @@ var mayImport = map[string]string{
 	"clients/internal/unixsocket": "",
 	"clients/uring":               "",
 
+	// etcd's clients, which know nothing of package server either.
+	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf",
+	"etcd/internal/gateway": "",
+	"etcd/internal/watches": "sm keyspace mvcc",
+
 	// The node and the program.
-	"server": `shards shards/slot clients clients/accounts clients/argv clients/declare commit fromredis members members/alarm members/sentinel
+	"server": `shards shards/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
 		replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/malloc internal/memory internal/pool`,
 
@@ -142,7 +148,7 @@ func TestImports(t *testing.T) {
 }
 
 // core is what must be a pure function of the log.
-var core = []string{"mvcc", "lease", "keyspace", "script", "command", "sm", "shards/slot"}
+var core = []string{"mvcc", "lease", "keyspace", "script", "txn", "command", "sm", "shards/slot"}
 
 // impureImports are what the core may not even import.
 var impureImports = []string{"math/rand", "math/rand/v2", "crypto/rand", "net"}

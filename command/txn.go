@@ -1,0 +1,113 @@
+package command
+
+import (
+	"math"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/txn"
+)
+
+// Names of the internal commands for etcd's clients.
+const (
+	EtcdTxn     = " TXN"          // as TXN, in etcd's dialect
+	EtcdCompact = " ETCD-COMPACT" // revision: see keyspace.Tx.RaiseEtcdFloor
+	EtcdBegin   = " ETCD-BEGIN"   // see keyspace.Tx.BeginEtcd
+)
+
+// txns are the commands that come from etcd: see package txn.
+func txns() []Spec {
+	const walks = "O(N) with N being the number of keys that are named or lie in the ranges."
+	return []Spec{
+		{Name: "TXN", Syntax: "[compare [compare ...]] [THEN step [step ...]] [ELSE step [step ...]]",
+			Summary: "Compare values or revisions of strings, and take one of two lists of steps in one revision.",
+			Since:   "redoubt", Group: "redoubt", Complexity: walks, Needs: keyspace.SemanticsOfTxn, Arity: AtLeast(2),
+			Keys:  Keys{Find: txnKeys, Uses: txnUses, Access: "RW access update delete"},
+			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys, ACL: acl.String, Write: runTxn(txn.OfRedis)},
+		{Name: EtcdTxn, Syntax: "[word [word ...]]", Summary: "Write for a client of etcd.", Since: "redoubt", Group: "redoubt", Complexity: walks,
+			Needs: keyspace.SemanticsOfTxn, Arity: AtLeast(1), Flags: Internal | Undoable, Write: runTxn(txn.OfEtcd)},
+		{Name: EtcdCompact, Syntax: "revision", Summary: "Compact for etcd's clients.", Since: "redoubt", Group: "redoubt", Complexity: "O(1)",
+			Needs: keyspace.SemanticsOfTxn, Arity: Exactly(2), Flags: Internal, Write: etcdCompact},
+		{Name: EtcdBegin, Summary: "Make the first revision.", Since: "redoubt", Group: "redoubt", Complexity: "O(1)",
+			Needs: keyspace.SemanticsOfTxn, Arity: Exactly(1), Flags: Internal | Undoable, Write: etcdBegin},
+	}
+}
+
+// RevisionRange is the subcommand RANGE of REVISION.
+func RevisionRange() Spec {
+	span := func(argv [][]byte) []acl.Use {
+		if len(argv) < 4 {
+			return nil
+		}
+		return []acl.Use{{At: 2, For: acl.ReadKey | acl.Span}}
+	}
+	return Spec{Name: "RANGE", Syntax: "from to [LIMIT count]",
+		Summary: "List the strings from one key up to another in order, with their values and revisions.",
+		Since:   "redoubt", Group: "redoubt", Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
+		Arity: Between(4, 6), Keys: Keys{Uses: span}, Flags: Long | NoMulti | NoScript, ACL: acl.Keyspace, Read: revisionRange}
+}
+
+func runTxn(d txn.Dialect) func(*WriteCall) (resp.Value, error) {
+	return func(c *WriteCall) (resp.Value, error) {
+		t, err := txn.Parse(c.args, d)
+		if err != nil {
+			return resp.None, err
+		}
+		return t.Run(c.Tx, d, !c.Unheard)
+	}
+}
+
+func txnUses(argv [][]byte) []acl.Use {
+	t, err := txn.Parse(argv, txn.OfRedis)
+	if err != nil {
+		return nil
+	}
+	return t.Uses(nil)
+}
+
+func txnKeys(argv [][]byte) (at []int) {
+	for _, u := range txnUses(argv) {
+		if u.For&acl.Span == 0 {
+			at = append(at, u.At)
+		}
+	}
+	return at
+}
+
+func etcdCompact(c *WriteCall) (resp.Value, error) {
+	rev, err := c.Int(1)
+	if err != nil {
+		return resp.None, err
+	}
+	if rev < 0 {
+		return resp.None, mvcc.ErrCompacted
+	}
+	return resp.OK(), c.Tx.RaiseEtcdFloor(uint64(rev))
+}
+
+func etcdBegin(c *WriteCall) (resp.Value, error) {
+	c.Tx.BeginEtcd()
+	return resp.OK(), nil
+}
+
+func revisionRange(c *ReadCall) (_ resp.Value, err error) {
+	limit := int64(math.MaxInt64)
+	if c.Len() > 4 {
+		if c.Len() != 6 || !c.Is(4, "LIMIT") {
+			return resp.None, errSyntax
+		}
+		if limit, err = c.Int(5); err != nil {
+			return resp.None, err
+		}
+		if limit <= 0 {
+			return resp.None, errNotPositive
+		}
+	}
+	var list []resp.Value
+	beyond, err := c.View.Strings(c.At(2), c.At(3), limit, func(it *mvcc.Item) {
+		list = append(list, txn.Entry(it, it.Key, resp.Bulk(it.Value)))
+	})
+	return resp.Array(textOrNull(string(beyond)), resp.Array(list...), resp.Int(int64(c.View.Revision()))), err
+}

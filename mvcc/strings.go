@@ -1,0 +1,97 @@
+package mvcc
+
+import (
+	"bytes"
+	"math"
+)
+
+// This file shows the store as an ordered map of strings, in which keys of other types do not exist.
+
+// diskEffort is how many keys a walk passes in the time that it takes to read one record of the past.
+const diskEffort = 30
+
+// Strings calls fn with the strings whose keys are at least from and below to, in order. An empty to is no limit. The walk stops when fn returns
+// false, or when it has passed about effort keys, deleted ones included. It returns the key at which to go on, or nil at the end.
+func (v View) Strings(ks Keyspace, from, to []byte, effort int, fn func(*Item) bool) (next []byte) {
+	var it Item
+	return v.eachCell(ks, from, to, &effort, func(ref uint32, c *cell) {
+		if !v.seesString(c) {
+			return
+		}
+		if it, _ = v.see(ref); it.Ref == 0 {
+			effort -= diskEffort
+		}
+		if !fn(&it) {
+			effort = 0
+		}
+	})
+}
+
+// CountStrings is Strings for callers that only count. It reads no disk.
+func (v View) CountStrings(ks Keyspace, from, to []byte, effort int) (n int64, next []byte) {
+	next = v.eachCell(ks, from, to, &effort, func(_ uint32, c *cell) {
+		if v.seesString(c) {
+			n++
+		}
+	})
+	return n, next
+}
+
+// Between is Strings for the keys of all types, without a limit of effort.
+func (v View) Between(ks Keyspace, from, to []byte, fn func(*Item) bool) {
+	var it Item
+	live, effort := false, math.MaxInt
+	v.eachCell(ks, from, to, &effort, func(ref uint32, _ *cell) {
+		if it, live = v.see(ref); live && !fn(&it) {
+			effort = 0
+		}
+	})
+}
+
+func (v View) eachCell(ks Keyspace, from, to []byte, effort *int, fn func(ref uint32, c *cell)) (next []byte) {
+	sp := v.space(ks)
+	if sp == nil {
+		return nil
+	}
+	sp.tree.ascend(from, func(ref uint32) bool {
+		c := v.s.cell(ref)
+		switch key := v.s.key(c); {
+		case len(to) > 0 && bytes.Compare(key, to) >= 0:
+			return false
+		case *effort <= 0:
+			next = bytes.Clone(key)
+			return false
+		}
+		*effort--
+		fn(ref, c)
+		return true
+	})
+	return next
+}
+
+func (v View) seesString(c *cell) bool {
+	if c.modMain <= v.main {
+		return c.live() && !c.collection()
+	}
+	p := v.visiblePast(c)
+	return p != nil && p.flags&pastHolds == 0
+}
+
+// Put returns the version that a ChangePut has made. View.Load returns its whole value, even if the change wrote only a part.
+func (l *Logged) Put() Item { return l.now.keyVersion(l.Rev) }
+
+// Superseded returns the version that a change of a key has ended. l.Had must be set. The error is ErrCompacted if that version is gone.
+func (c *ChangeReader) Superseded(l *Logged) (Item, error) {
+	r, err := c.Store.readRecord(l.old)
+	return r.keyVersion(l.old), gone(err)
+}
+
+func (r *record) keyVersion(rev Revision) Item {
+	it := r.item(rev)
+	it.Key, it.Create, it.Version = r.key, r.create, r.version
+	return it
+}
+
+// TypesBeginGenerations sets whether a key that gets a value of another type begins a generation, with a new create revision and version 1.
+// Otherwise its generation goes on. It needs Lock.
+func (s *Store) TypesBeginGenerations(begin bool) { s.typesBegin = begin }

@@ -1,0 +1,213 @@
+package txn
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// depthMax is how many transactions may lie within each other. It is the most that etcd allows by default.
+const depthMax = 129
+
+// spansMax is how many ranges a transaction may name. Each may pass deleted keys, which no budget can count, since members have different numbers of them.
+const spansMax = 1024
+
+// Errors of Parse.
+var (
+	ErrSyntax = errors.New("txn: syntax error")
+	ErrDeep   = errors.New("txn: nested too deeply")
+	ErrSpans  = errors.New("txn: too many ranges")
+)
+
+// Parse reads a transaction from the words of a command. It skips the first, which is the command's name.
+func Parse(words [][]byte, d Dialect) (*Txn, error) {
+	p := parser{words: words, at: 1, dialect: d}
+	t := p.txn(1)
+	if p.at < len(words) {
+		p.fail(ErrSyntax)
+	}
+	return t, p.err
+}
+
+// parser takes words off the front. After an error there are none left.
+type parser struct {
+	words   [][]byte
+	at      int
+	spans   int
+	dialect Dialect
+	err     error
+}
+
+func (p *parser) txn(depth int) *Txn {
+	if depth > depthMax {
+		p.fail(ErrDeep)
+	}
+	t := &Txn{}
+	for one := p.takes("IF"); one || p.takes("IFRANGE"); one = p.takes("IF") {
+		t.compares = append(t.compares, p.compare(one))
+	}
+	if p.takes("THEN") {
+		t.then = p.steps(depth)
+	}
+	if p.takes("ELSE") {
+		t.otherwise = p.steps(depth)
+	}
+	return t
+}
+
+func (p *parser) compare(one bool) Compare {
+	c := Compare{at: p.at}
+	c.Span = p.span(one)
+	c.Field = oneOf(p, Mod, Create, Version, Value, Lease)
+	c.Relation = oneOf(p, Equal, Unequal, Less, Greater)
+	if c.Field == Value {
+		c.Value = p.word()
+	} else {
+		c.Number = p.number()
+	}
+	return c
+}
+
+func (p *parser) steps(depth int) (list []step) {
+	for {
+		s := step{at: p.at + 1}
+		switch {
+		case p.takes("SET"):
+			s.kind, s.span, s.value = set, p.span(true), p.word()
+		case p.takes("GET"):
+			s.kind, s.span = get, p.span(true)
+		case p.takes("RANGE"):
+			s.kind, s.span = get, p.span(false)
+		case p.takes("COUNT"):
+			s.kind, s.span = count, p.span(false)
+		case p.takes("DEL"):
+			s.kind, s.span = del, p.span(true)
+		case p.takes("DELRANGE"):
+			s.kind, s.span = del, p.span(false)
+		case p.takes("TXN"):
+			s.kind, s.txn = nested, p.txn(depth+1)
+			oneOf(p, "END")
+		case p.dialect == OfEtcd && p.takes("KEPT"):
+			s.kind, s.number = kept, p.positive()
+		default:
+			return list
+		}
+		p.options(&s)
+		list = append(list, s)
+	}
+}
+
+func (p *parser) options(s *step) {
+	for {
+		switch {
+		case s.kind == get && p.takes("LIMIT"), s.kind == set && !s.keepTTL && p.takes("LEASE"):
+			s.number = p.positive()
+		case s.kind == get && p.takes("NOVALUES"):
+			s.noValues = true
+		case s.kind == set && s.number == 0 && p.takes("KEEPTTL"):
+			s.keepTTL = true
+		case s.kind == set && p.takes("KEEPVALUE"):
+			s.keepValue = true
+		case (s.kind == set || s.kind == del) && p.takes("PREV"):
+			s.prev = true
+		default:
+			return
+		}
+	}
+}
+
+func (p *parser) span(one bool) keyspace.KeySpan {
+	if one {
+		return keyspace.KeySpan{From: p.word(), One: true}
+	}
+	if p.spans++; p.spans > spansMax {
+		p.fail(ErrSpans)
+	}
+	return keyspace.KeySpan{From: p.word(), To: p.word()}
+}
+
+// takes consumes the next word if it is the keyword, in any case.
+func (p *parser) takes(keyword string) bool {
+	if p.at >= len(p.words) || len(p.words[p.at]) != len(keyword) {
+		return false
+	}
+	for i, c := range p.words[p.at] {
+		if 'a' <= c && c <= 'z' {
+			c -= 'a' - 'A'
+		}
+		if c != keyword[i] {
+			return false
+		}
+	}
+	p.at++
+	return true
+}
+
+func oneOf[W ~string](p *parser, keywords ...W) W {
+	for _, w := range keywords {
+		if p.takes(string(w)) {
+			return w
+		}
+	}
+	p.fail(ErrSyntax)
+	return ""
+}
+
+func (p *parser) word() []byte {
+	if p.at >= len(p.words) {
+		p.fail(ErrSyntax)
+		return nil
+	}
+	p.at++
+	return p.words[p.at-1]
+}
+
+func (p *parser) number() int64 {
+	n, ok := keyspace.ParseInt(p.word())
+	if !ok {
+		p.fail(keyspace.ErrNotInteger)
+	}
+	return n
+}
+
+func (p *parser) positive() int64 {
+	n := p.number()
+	if n <= 0 {
+		p.fail(keyspace.ErrNotInteger)
+	}
+	return n
+}
+
+func (p *parser) fail(err error) {
+	if p.at = len(p.words); p.err == nil {
+		p.err = err
+	}
+}
+
+// Uses appends the words that name keys and spans, in order, with the permissions that they need in either branch.
+func (t *Txn) Uses(dst []acl.Use) []acl.Use {
+	add := func(at int, s keyspace.KeySpan, need acl.Access) {
+		if !s.One {
+			need |= acl.Span
+		}
+		dst = append(dst, acl.Use{At: at, For: need})
+	}
+	for _, c := range t.compares {
+		add(c.at, c.Span, acl.ReadKey)
+	}
+	for _, s := range slices.Concat(t.then, t.otherwise) {
+		switch {
+		case s.kind == nested:
+			dst = s.txn.Uses(dst)
+		case s.kind == get, s.kind == count:
+			add(s.at, s.span, acl.ReadKey)
+		case s.prev:
+			add(s.at, s.span, acl.ReadKey|acl.WriteKey)
+		case s.kind != kept:
+			add(s.at, s.span, acl.WriteKey)
+		}
+	}
+	return dst
+}

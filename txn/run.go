@@ -1,0 +1,191 @@
+package txn
+
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Run makes all compares, those of nested transactions too, and then takes the steps. After an error the caller has to roll back. If heard is
+// false, no client waits for the reply, and Run builds none.
+//
+// The reply is 1 if the compares held or else 0, the list of the steps' replies, and the newest revision:
+//
+//	GET, RANGE, a step with PREV    a list of entries
+//	COUNT, DEL, DELRANGE            the number of keys
+//	SET, KEPT                       OK
+//	TXN                             a reply like this one
+func (t *Txn) Run(tx *keyspace.Tx, d Dialect, heard bool) (resp.Value, error) {
+	r := runner{tx, d, heard}
+	if err := r.decide(t); err != nil {
+		return resp.None, err
+	}
+	return r.run(t)
+}
+
+// Entry returns a string as replies show it: key, value, create revision, mod revision, version and lease.
+func Entry(it *mvcc.Item, key []byte, value resp.Value) resp.Value {
+	return resp.Array(resp.Bulk(key), value,
+		resp.Int(int64(it.Create.Main)), resp.Int(int64(it.Mod.Main)), resp.Int(int64(it.Version)), resp.Int(int64(it.Lease)))
+}
+
+type runner struct {
+	tx      *keyspace.Tx
+	dialect Dialect
+	heard   bool
+}
+
+func (t *Txn) branch() []step {
+	if t.holds {
+		return t.then
+	}
+	return t.otherwise
+}
+
+// decide chooses the branch of a transaction, and of the transactions in that branch.
+func (r runner) decide(t *Txn) error {
+	t.holds = true
+	for i := 0; i < len(t.compares) && t.holds; i++ {
+		c := &t.compares[i]
+		if err := r.checkType(c.Span); err != nil {
+			return err
+		}
+		t.holds = c.HoldsForNone()
+		r.tx.Strings(c.Span, func(it *mvcc.Item) bool {
+			if c.Field == Value {
+				r.tx.Copies(it.Len) // it may come from the disk
+				it.Value = r.tx.Value(*it)
+			}
+			t.holds = c.Holds(it)
+			return t.holds
+		})
+	}
+	for _, s := range t.branch() {
+		if s.kind != nested {
+			continue
+		}
+		if err := r.decide(s.txn); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r runner) checkType(s keyspace.KeySpan) error {
+	if r.dialect == OfRedis && s.One {
+		if it, ok := r.tx.Lookup(s.From); ok && it.Type != mvcc.String {
+			return keyspace.ErrWrongType
+		}
+	}
+	return nil
+}
+
+func (r runner) run(t *Txn) (resp.Value, error) {
+	var replies []resp.Value
+	for i := range t.branch() {
+		v, err := r.step(&t.branch()[i])
+		if err != nil {
+			return resp.None, err
+		}
+		if r.heard {
+			replies = append(replies, v)
+		}
+	}
+	if !r.heard {
+		return resp.OK(), nil
+	}
+	held := resp.Int(0)
+	if t.holds {
+		held = resp.Int(1)
+	}
+	return resp.Array(held, resp.Array(replies...), resp.Int(int64(r.tx.Reached()))), nil
+}
+
+func (r runner) step(s *step) (v resp.Value, err error) {
+	if s.kind != set || s.prev || s.keepValue {
+		if err := r.checkType(s.span); err != nil {
+			return resp.None, err
+		}
+	}
+	var before resp.Value
+	if s.prev {
+		before = r.entries(s.span, 0, false)
+	}
+	switch s.kind {
+	case get:
+		v = r.entries(s.span, s.number, s.noValues)
+	case count:
+		n := int64(0)
+		r.tx.Strings(s.span, func(*mvcc.Item) bool { n++; return true })
+		v = resp.Int(n)
+	case set:
+		v, err = resp.OK(), r.set(s)
+	case del:
+		v = resp.Int(r.delete(s.span))
+	case nested:
+		v, err = r.run(s.txn)
+	case kept:
+		v, err = resp.OK(), r.tx.KeptForEtcd(uint64(s.number))
+	}
+	if s.prev {
+		v = before
+	}
+	return v, err
+}
+
+// entries returns copies of the first strings of a span, since later steps may change them. A limit of 0 is none. Every member counts their size, so
+// that all refuse a reply that is too large.
+func (r runner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Value {
+	var list []resp.Value
+	r.tx.Strings(s, func(it *mvcc.Item) bool {
+		size := len(it.Key)
+		if !noValues {
+			size += it.Len
+		}
+		if r.tx.CountEntry(size); r.heard {
+			value := resp.Null()
+			if !noValues {
+				value = resp.Bulk(bytes.Clone(r.tx.Value(*it)))
+			}
+			list = append(list, Entry(it, bytes.Clone(it.Key), value))
+		}
+		limit--
+		return limit != 0
+	})
+	return resp.Array(list...)
+}
+
+func (r runner) set(s *step) error {
+	key, value := s.span.From, s.value
+	if s.keepValue || s.keepTTL && r.dialect == OfEtcd {
+		it, ok := r.tx.Lookup(key)
+		if !ok || it.Type != mvcc.String {
+			return keyspace.ErrNoKey
+		}
+		if s.keepValue {
+			value = bytes.Clone(r.tx.Value(it))
+		}
+	}
+	o := keyspace.SetOptions{Lease: uint64(s.number), KeepTTL: s.keepTTL}
+	if _, err := r.tx.SetString(key, value, o); err != nil {
+		return err
+	}
+	r.tx.NotifySet(key, o)
+	return nil
+}
+
+func (r runner) delete(s keyspace.KeySpan) int64 {
+	var keys [][]byte
+	r.tx.Strings(s, func(it *mvcc.Item) bool {
+		r.tx.CountEntry(len(it.Key))
+		keys = append(keys, bytes.Clone(it.Key))
+		return true
+	})
+	for _, key := range keys {
+		r.tx.Delete(key)
+		r.tx.Notify(keyspace.ClassGeneric, "del", key)
+	}
+	return int64(len(keys))
+}

@@ -1,0 +1,116 @@
+// Package txn is a transaction in the manner of etcd: compares, the steps to take if all hold, and the steps to take otherwise. It works on strings.
+//
+// Redis' clients send it as the command TXN. Each write of etcd's clients goes into the log in the same words:
+//
+//	IF lock CREATE = 0  THEN SET lock me LEASE 7  ELSE GET lock
+//
+// The package belongs to the core: what it does follows from the log alone.
+package txn
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// Dialect tells which kind of client has sent a transaction.
+type Dialect uint8
+
+const (
+	OfRedis Dialect = iota + 1 // to name a key of another type is an error, except in SET
+	OfEtcd                     // such a key counts as absent, and there is the step KEPT
+)
+
+// Txn is a parsed transaction. Its byte strings alias the words. It can run once.
+type Txn struct {
+	compares        []Compare
+	then, otherwise []step
+	holds           bool // the outcome of the compares
+}
+
+type stepKind uint8
+
+const (
+	get    stepKind = iota + 1 // GET key, RANGE from to
+	count                      // COUNT from to
+	set                        // SET key value
+	del                        // DEL key, DELRANGE from to
+	nested                     // TXN ... END
+	kept                       // KEPT revision: the transaction fails unless etcd's clients can read that revision
+)
+
+type step struct {
+	kind   stepKind
+	span   keyspace.KeySpan
+	at     int // index of the span's first word
+	value  []byte
+	number int64 // get: the limit, or 0; set: the lease, or 0; kept: the revision
+	txn    *Txn
+
+	noValues, prev, keepValue, keepTTL bool
+}
+
+// Field is the property of a key that is compared.
+type Field string
+
+// The fields.
+const (
+	Value   Field = "VALUE"
+	Version Field = "VERSION"
+	Create  Field = "CREATE"
+	Mod     Field = "MOD"
+	Lease   Field = "LEASE"
+)
+
+// Relation is how a field must relate to the operand.
+type Relation string
+
+// The relations.
+const (
+	Equal   Relation = "="
+	Unequal Relation = "!="
+	Less    Relation = "<"
+	Greater Relation = ">"
+)
+
+// Compare is a condition on each string of a span.
+type Compare struct {
+	Span     keyspace.KeySpan
+	Field    Field
+	Relation Relation
+	Value    []byte // the operand for the field Value
+	Number   int64  // the operand for the others
+
+	at int // as in step
+}
+
+// Holds reports whether a string meets the condition. For the field Value, the item must have its value.
+func (c *Compare) Holds(it *mvcc.Item) bool {
+	var order int
+	switch c.Field {
+	case Value:
+		order = bytes.Compare(it.Value, c.Value)
+	case Version:
+		order = cmp.Compare(int64(it.Version), c.Number)
+	case Create:
+		order = cmp.Compare(int64(it.Create.Main), c.Number)
+	case Mod:
+		order = cmp.Compare(int64(it.Mod.Main), c.Number)
+	case Lease:
+		order = cmp.Compare(int64(it.Lease), c.Number)
+	}
+	switch c.Relation {
+	case Equal:
+		return order == 0
+	case Unequal:
+		return order != 0
+	case Less:
+		return order < 0
+	}
+	return order > 0
+}
+
+// HoldsForNone reports whether the condition is met if the span has no string. Then all numbers are 0, and no compare of a value holds.
+func (c *Compare) HoldsForNone() bool { return c.Field != Value && c.Holds(&mvcc.Item{}) }
