@@ -66,7 +66,13 @@ func (svc *Service) admit(t transport) resp.Value {
 }
 
 // full reports whether the number of clients has reached maxclients.
-func (svc *Service) full() bool { return svc.clients.len() >= int(svc.conf.Int("maxclients")) }
+func (svc *Service) full() bool {
+	n := int64(svc.clients.len())
+	if svc.node.Others != nil {
+		n += svc.node.Others()
+	}
+	return n >= svc.conf.Int("maxclients")
+}
 
 // protectedModeAllows reports whether protected mode lets a connection in. As in Redis, a node without a password then serves only loopback and unix
 // sockets.

@@ -50,6 +50,7 @@ type Node struct {
 	Loading *atomic.Bool               // the node has not finished its start
 	Follows func() bool                // whether the group follows another server, so that clients may not write
 	Role    func() (mode, role string) // as HELLO shows them
+	Others  func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
 	// Export writes all data to a file in the format of Redis, or returns an error reply. It blocks until it is done or ctx ends.
 	Export func(ctx context.Context, to Peer, noKeys bool) (file io.ReadSeekCloser, fault resp.Value)

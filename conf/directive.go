@@ -105,6 +105,7 @@ type section struct {
 func sections() []section {
 	return []section{
 		{"Redoubt", redoubtDirectives()},
+		{"etcd's clients", etcdDirectives()},
 		{"Network", networkDirectives()},
 		{"TLS", tlsDirectives()},
 		{"General", generalDirectives()},

@@ -48,7 +48,6 @@ const (
 
 	SemanticsOfShards // a group can be one of several shards: see sm.SlotsCommand
 
-
 	// SemanticsOfTxn has TXN and the writes of etcd's clients. A key that gets a value of another type begins a generation.
 	SemanticsOfTxn
 	semanticsEnd

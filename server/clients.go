@@ -12,6 +12,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			Loading: &srv.loading,
 			Follows: func() bool { return srv.intake.Follows() },
 			Role:    srv.shownRole,
+			Others:  srv.etcdConnections,
 			Export:  srv.exportFor,
 		},
 	})

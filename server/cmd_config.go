@@ -121,9 +121,9 @@ func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string
 func isTLS(name string) bool { return strings.HasPrefix(name, "tls-") }
 
 // reviewTLS reads the files that the new settings name. If that fails, it refuses the change, and the present certificates stay in use. Without tls-port
-// the files are not needed yet.
+// and etcd-tls the files are not needed yet.
 func (srv *Server) reviewTLS(next *conf.View) error {
-	if next.Int("tls-port") == 0 {
+	if next.Int("tls-port") == 0 && !etcdHasTLS(next) {
 		return nil
 	}
 	err := srv.secure.Prepare(next)
@@ -217,7 +217,7 @@ func (srv *Server) setBehindLog(s *clients.Session, pairs [][2]string) resp.Valu
 // applyConf puts changed directives about the node into force. The packages clients and commit follow their own.
 func (srv *Server) applyConf(changed []string) {
 	view := srv.conf.View()
-	if slices.ContainsFunc(changed, isTLS) && view.Int("tls-port") != 0 {
+	if slices.ContainsFunc(changed, isTLS) && (view.Int("tls-port") != 0 || etcdHasTLS(view)) {
 		srv.secure.Use()
 	}
 	if slices.Contains(changed, "requirepass") && !srv.users.InForce() {

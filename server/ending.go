@@ -50,6 +50,9 @@ func (srv *Server) awaitEnd(done <-chan error) error {
 func (srv *Server) close() error {
 	srv.log.Info("Ending: no new connections, finishing what is in flight")
 	srv.probes.stop()
+	if s := srv.etcd.Load(); s != nil {
+		s.Close()
+	}
 	srv.group.Stop()
 	srv.shards.Stop()
 	if srv.chores != nil {

@@ -31,7 +31,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		Listen:   srv.listenForMembers,
 		Admits:   srv.users.Admits,
 		Faults:   srv.faults,
-		Followed: srv.clients.Changes().Told,
+		Followed: srv.toldHeld,
 		Asked: func() {
 			srv.writer.Guard.MostFull.Store(!srv.group.QuorumHasRoom())
 			srv.leadSentinels()

@@ -73,6 +73,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	srv.collectGroup(to)
 	srv.collectRaft(say)
 	srv.collectData(say)
+	srv.collectEtcd(say)
 	srv.collectCommands(to)
 }
 

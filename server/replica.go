@@ -92,6 +92,7 @@ type machineAdapter struct {
 
 // Apply applies committed entries.
 func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
+	defer a.srv.tellEtcd()
 	return a.srv.clients.Apply(entries)
 }
 
@@ -102,6 +103,7 @@ func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
 	}
 	a.srv.clients.Recovered()
 	a.srv.writer.Recovered()
+	a.srv.tellEtcd()
 	return nil
 }
 

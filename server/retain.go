@@ -87,7 +87,7 @@ func (c *chores) aged(current uint64) (rev uint64) {
 // followedAnywhere returns the newest revision to which history can be compacted without a loss for clients that follow the log of changes, on any
 // member. It knows other members by their latest answers. ok is false if no client sets a limit.
 func (srv *Server) followedAnywhere(compacted uint64) (rev uint64, ok bool) {
-	if rev, ok = srv.clients.Changes().Held(compacted); !ok {
+	if rev, ok = srv.heldHere(compacted); !ok {
 		rev = math.MaxUint64
 	}
 	for _, m := range srv.machine.Members() {

@@ -17,6 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/etcd"
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/memory"
@@ -89,6 +90,7 @@ type Server struct {
 	machine *sm.Machine
 	replica *replica.Replica
 	chores  *chores
+	etcd    atomic.Pointer[etcd.Service] // nil without etcd-port
 
 	addresses []string        // at which clients are served
 	secure    tlsconf.Current // after the start it changes only under conf.Set's lock
@@ -193,7 +195,10 @@ func (srv *Server) openMember(dir string, o Options) error {
 // work that needs both.
 func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.disk.Check() // the first periodic check comes a second later, and clients may write before that
-	var err error
+	err := srv.prepareEtcd()
+	if err != nil {
+		return err
+	}
 	if srv.addresses, err = srv.clients.Listen(srv.replica); err != nil {
 		return err
 	}
@@ -224,6 +229,9 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		return err
 	}
 	srv.shards.Start()
+	if err := srv.openEtcd(); err != nil {
+		return err
+	}
 	srv.loading.Store(false)
 	srv.group.Look()
 	srv.replica.ReadIndex(func(error) {}) // a cluster of one needs one confirmed read before it can read without Raft: see ReadsAtOnce

@@ -24,6 +24,9 @@ func (c *Current) Prepare(view *conf.View) (err error) {
 // Use puts the configuration that Prepare has built in force for new connections.
 func (c *Current) Use() { c.now.Store(c.next) }
 
+// Config returns the configuration that is in force. The caller must not change it.
+func (c *Current) Config() *tls.Config { return c.now.Load() }
+
 // Listener returns a TLS listener on top of plain. Each connection keeps the configuration that was in force when it was accepted.
 func (c *Current) Listener(plain net.Listener) net.Listener { return &listener{plain, c} }
 

@@ -1,0 +1,153 @@
+package etcd
+
+import (
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// This file refuses the requests on keys that etcd refuses whatever the data are, and those that the user may not make.
+
+// pairsMax bounds the puts of a branch times its deletions, nested ones included, since each is compared with each.
+const pairsMax = 1 << 26
+
+// spanOf reads etcd's form of a range: no end is the key alone, and a zero byte is no limit.
+func spanOf(key, end []byte) keyspace.KeySpan {
+	if string(end) == "\x00" {
+		return keyspace.KeySpan{From: key}
+	}
+	return keyspace.KeySpan{From: key, To: end, One: len(end) == 0}
+}
+
+func (c *caller) checkRange(q *pb.RangeRequest) error {
+	switch {
+	case len(q.Key) == 0:
+		return rpctypes.ErrGRPCEmptyKey
+	case uint32(q.SortOrder) > uint32(pb.RangeRequest_DESCEND), uint32(q.SortTarget) > uint32(pb.RangeRequest_VALUE):
+		return rpctypes.ErrGRPCInvalidSortOption
+	}
+	return c.mayRead(spanOf(q.Key, q.RangeEnd))
+}
+
+func (c *caller) checkPut(q *pb.PutRequest) error {
+	switch {
+	case len(q.Key) == 0:
+		return rpctypes.ErrGRPCEmptyKey
+	case q.IgnoreValue && len(q.Value) > 0:
+		return rpctypes.ErrGRPCValueProvided
+	case q.IgnoreLease && q.Lease != 0:
+		return rpctypes.ErrGRPCLeaseProvided
+	case q.Lease < 0:
+		return rpctypes.ErrGRPCLeaseNotFound
+	}
+	return c.mayWrite("set", spanOf(q.Key, nil), q.PrevKv)
+}
+
+func (c *caller) checkDelete(q *pb.DeleteRangeRequest) error {
+	if len(q.Key) == 0 {
+		return rpctypes.ErrGRPCEmptyKey
+	}
+	return c.mayWrite("del", spanOf(q.Key, q.RangeEnd), q.PrevKv)
+}
+
+// reach is what the operations of a Txn may do, in any branch.
+type reach struct {
+	puts    [][]byte
+	deletes []keyspace.KeySpan
+
+	ranges, serializable int // how many Ranges there are, and how many of them may be stale
+}
+
+func (r *reach) add(o reach) {
+	r.puts, r.deletes = append(r.puts, o.puts...), append(r.deletes, o.deletes...)
+	r.ranges, r.serializable = r.ranges+o.ranges, r.serializable+o.serializable
+}
+
+// checkTxn allows opsMax compares, and as many operations in each branch. A nested Txn may have what the longest of these lists leaves.
+func (c *caller) checkTxn(q *pb.TxnRequest, opsMax int) (all reach, err error) {
+	if opsMax -= max(len(q.Compare), len(q.Success), len(q.Failure)); opsMax < 0 {
+		return all, rpctypes.ErrGRPCTooManyOps
+	}
+	for _, compare := range q.Compare {
+		switch {
+		case len(compare.Key) == 0:
+			return all, rpctypes.ErrGRPCEmptyKey
+		case fields[compare.Target] == "" || relations[compare.Result] == "":
+			return all, errCompare
+		}
+		if err := c.mayRead(spanOf(compare.Key, compare.RangeEnd)); err != nil {
+			return all, err
+		}
+	}
+	if all, err = c.checkBranch(q.Success, opsMax); err != nil {
+		return all, err
+	}
+	other, err := c.checkBranch(q.Failure, opsMax)
+	all.add(other)
+	return all, err
+}
+
+func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all reach, err error) {
+	var inner []reach
+	for _, op := range ops {
+		switch op := op.GetRequest().(type) {
+		case *pb.RequestOp_RequestRange:
+			if all.ranges++; op.RequestRange.Serializable {
+				all.serializable++
+			}
+			err = c.checkRange(op.RequestRange)
+		case *pb.RequestOp_RequestPut:
+			all.puts, err = append(all.puts, op.RequestPut.Key), c.checkPut(op.RequestPut)
+		case *pb.RequestOp_RequestDeleteRange:
+			q := op.RequestDeleteRange
+			all.deletes, err = append(all.deletes, spanOf(q.Key, q.RangeEnd)), c.checkDelete(q)
+		case *pb.RequestOp_RequestTxn:
+			var r reach
+			r, err = c.checkTxn(op.RequestTxn, opsMax)
+			inner = append(inner, r)
+		default:
+			err = rpctypes.ErrGRPCKeyNotFound // etcd's answer to an empty operation
+		}
+		if err != nil {
+			return all, err
+		}
+	}
+	err = all.join(inner)
+	return all, err
+}
+
+// join adds the reach of nested Txns to that of a branch's own operations. It refuses a key that is put by one operation, and put or deleted by
+// another. Like etcd, it overlooks a deletion without an end, and one in a nested Txn behind the nested Txn that puts.
+func (r *reach) join(inner []reach) error {
+	puts, deletes := int64(len(r.puts)), int64(len(r.deletes))
+	for _, o := range inner {
+		puts, deletes = puts+int64(len(o.puts)), deletes+int64(len(o.deletes))
+	}
+	if puts*deletes > pairsMax {
+		return rpctypes.ErrGRPCTooManyOps
+	}
+	put := map[string]bool{}
+	clashes := func(key []byte) bool {
+		return put[string(key)] || slices.ContainsFunc(r.deletes, func(s keyspace.KeySpan) bool { return (s.One || len(s.To) > 0) && s.Has(key) })
+	}
+	own := r.puts
+	for _, o := range inner {
+		if slices.ContainsFunc(o.puts, clashes) {
+			return rpctypes.ErrGRPCDuplicateKey
+		}
+		for _, key := range o.puts {
+			put[string(key)] = true
+		}
+		r.add(o)
+	}
+	for _, key := range own {
+		if clashes(key) {
+			return rpctypes.ErrGRPCDuplicateKey
+		}
+		put[string(key)] = true
+	}
+	return nil
+}

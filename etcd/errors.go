@@ -1,0 +1,68 @@
+package etcd
+
+import (
+	"errors"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// Clients know etcd's errors by their texts, so those are used wherever they fit. These are for what cannot happen in etcd.
+var (
+	errOldMembers    = own(codes.Unavailable, "etcd's clients are served as soon as all members run a version that knows them")
+	errOtherDatabase = own(codes.Unavailable, "etcd-database has changed; restart this node")
+	errNoState       = own(codes.Unavailable, "this node is loading its data")
+	errOvertaken     = own(codes.Unavailable, "compaction has overtaken the read; try again, or keep more history")
+	errReplyLost     = own(codes.Unavailable, "the transaction was applied, but its ranges of earlier revisions could not be read")
+	errReplyTooLarge = own(codes.ResourceExhausted, "the reply is larger than 2 GB, or the replies under way take more than a quarter of this node's memory; read in pages")
+	errLeaseID       = own(codes.InvalidArgument, "the id of a lease must not be negative")
+	errCompare       = own(codes.InvalidArgument, "a compare has an unknown target or result")
+	errProtected     = own(codes.PermissionDenied, "protected mode accepts only clients on the loopback interface; set a password, or protected-mode no")
+	errInternal      = own(codes.Internal, "internal error; see the log of the node")
+
+	errUnknownCall = own(codes.Unimplemented, "this call is not served; for locks and elections use those of the client library, which need only KV, Watch and Lease")
+	errUseACL      = own(codes.Unimplemented, "users and their rights are managed on Redis' port, by ACL SETUSER")
+	errUseJoin     = own(codes.Unimplemented, "a node joins by itself when it is started with --join, and tells its own addresses")
+	errUseBackup   = own(codes.Unimplemented, "there is no file in etcd's format; use redoubt backup")
+	errOwnAlarms   = own(codes.Unimplemented, "only the members raise alarms")
+)
+
+func own(code codes.Code, text string) error { return status.Error(code, "redoubt: "+text) }
+
+// errorOfReply translates the text of an error reply.
+func errorOfReply(text string) error {
+	switch code, rest, _ := strings.Cut(text, " "); {
+	case code == "NOLEASE":
+		return rpctypes.ErrGRPCLeaseNotFound
+	case code == "LEASEEXISTS":
+		return rpctypes.ErrGRPCLeaseExist
+	case code == "COMPACTED":
+		return rpctypes.ErrGRPCCompacted
+	case code == "FUTUREREV":
+		return rpctypes.ErrGRPCFutureRev
+	case code == "NOSPACE", code == "OOM":
+		return rpctypes.ErrGRPCNoSpace
+	case code == "NOPERM":
+		return rpctypes.ErrGRPCPermissionDenied
+	case code == "LOADING":
+		return errNoState
+	case rest == "no such key":
+		return rpctypes.ErrGRPCKeyNotFound
+	}
+	return own(codes.FailedPrecondition, strings.TrimPrefix(text, "ERR "))
+}
+
+// errorOfStore translates mvcc's errors, and leaves others as they are.
+func errorOfStore(err error) error {
+	switch {
+	case errors.Is(err, mvcc.ErrCompacted):
+		return rpctypes.ErrGRPCCompacted
+	case errors.Is(err, mvcc.ErrFuture):
+		return rpctypes.ErrGRPCFutureRev
+	}
+	return err
+}

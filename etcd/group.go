@@ -1,0 +1,190 @@
+package etcd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file has the handlers of the services Cluster and Maintenance.
+
+// alarmTypes are the alarms that etcd has too.
+var alarmTypes = map[string]pb.AlarmType{members.NoSpace: pb.AlarmType_NOSPACE, members.Corrupt: pb.AlarmType_CORRUPT}
+
+func (a *api) MemberList(ctx context.Context, q *pb.MemberListRequest) (*pb.MemberListResponse, error) {
+	if q.Linearizable {
+		if err := a.awaitCurrent(ctx); err != nil {
+			return nil, err
+		}
+	}
+	list, err := a.members()
+	return &pb.MemberListResponse{Header: a.headerNow(), Members: list}, err
+}
+
+// members lists all members. Each gets a name, since clients skip a member without one as not started.
+func (a *api) members() (list []*pb.Member, err error) {
+	var urls map[uint64]string
+	err = a.locked(func(space *keyspace.Space) error {
+		urls = space.EtcdURLs()
+		return nil
+	})
+	for _, m := range a.o.Group.Members() {
+		member := &pb.Member{ID: m.Node, Name: cmp.Or(m.Name, members.FormatID(m.Node)), PeerURLs: []string{"raft://" + m.Raft}, IsLearner: m.Role == replica.Learner}
+		if url := urls[m.Node]; url != "" {
+			member.ClientURLs = []string{url}
+		}
+		list = append(list, member)
+	}
+	return list, err
+}
+
+func (a *api) MemberRemove(ctx context.Context, q *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
+	if _, is := a.roleOf(q.ID); !is {
+		return nil, rpctypes.ErrGRPCMemberNotFound
+	}
+	if there, voters := a.o.Group.VotersWithout(q.ID); there <= voters/2 {
+		return nil, rpctypes.ErrGRPCMemberNotEnoughStarted
+	}
+	if err := change(ctx, a.o.Group.Remove, q.ID); err != nil {
+		return nil, err
+	}
+	list, err := a.members()
+	return &pb.MemberRemoveResponse{Header: a.headerNow(), Members: list}, err
+}
+
+func (a *api) MemberPromote(ctx context.Context, q *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
+	switch role, is := a.roleOf(q.ID); {
+	case !is:
+		return nil, rpctypes.ErrGRPCMemberNotFound
+	case role != replica.Learner:
+		return nil, rpctypes.ErrGRPCMemberNotLearner
+	}
+	if err := change(ctx, a.o.Group.Promote, q.ID); err != nil {
+		return nil, err
+	}
+	list, err := a.members()
+	return &pb.MemberPromoteResponse{Header: a.headerNow(), Members: list}, err
+}
+
+func (a *api) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
+	if role, is := a.roleOf(q.TargetID); !is || role != replica.Voter {
+		return nil, rpctypes.ErrGRPCBadLeaderTransferee
+	}
+	err := change(ctx, a.o.Replica.Transfer, q.TargetID)
+	return &pb.MoveLeaderResponse{Header: a.headerNow()}, err
+}
+
+func (a *api) roleOf(node uint64) (replica.Role, bool) {
+	group := a.o.Replica.Membership()
+	return group.Role(node)
+}
+
+// change makes a change of the group that concerns one member.
+func change(ctx context.Context, do func(context.Context, uint64) error, node uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, members.ChangeMax)
+	defer cancel()
+	switch err := do(ctx, node); {
+	case err == nil:
+		return nil
+	case errors.Is(err, members.ErrNoQuorum), errors.Is(err, context.DeadlineExceeded):
+		return rpctypes.ErrGRPCTimeout
+	default:
+		return own(codes.FailedPrecondition, err.Error())
+	}
+}
+
+func (a *api) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, error) {
+	info := a.o.Replica.Info()
+	role, _ := a.roleOf(info.Node)
+	reply := &pb.StatusResponse{
+		Header: a.headerNow(), Version: version, StorageVersion: version, DowngradeInfo: &pb.DowngradeInfo{}, IsLearner: role == replica.Learner,
+		RaftTerm: info.Term, RaftIndex: max(info.LogLast, info.Applied), RaftAppliedIndex: info.Applied, DbSizeQuota: a.o.Conf.Bytes("quota-bytes"),
+	}
+	if info.Leader.Known {
+		reply.Leader = info.Leader.ID
+	} else {
+		reply.Errors = append(reply.Errors, rpctypes.ErrNoLeader.Error())
+	}
+	for _, alarm := range a.o.Machine.Alarms() {
+		reply.Errors = append(reply.Errors, "alarm "+alarm.Name+" of the member "+members.FormatID(alarm.Node))
+	}
+	return reply, a.locked(func(space *keyspace.Space) error {
+		reply.DbSize = int64(space.Store.DiskUsed())
+		reply.DbSizeInUse = reply.DbSize
+		return nil
+	})
+}
+
+func (a *api) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse, error) {
+	disarms := q.Action == pb.AlarmRequest_DEACTIVATE
+	if disarms {
+		if err := callerOf(ctx).mayRun("raft|alarm"); err != nil {
+			return nil, err
+		}
+	} else if q.Action != pb.AlarmRequest_GET {
+		return nil, errOwnAlarms
+	}
+	if err := a.awaitCurrent(ctx); err != nil {
+		return nil, err
+	}
+	reply := &pb.AlarmResponse{Header: a.headerNow()}
+	for _, alarm := range a.o.Machine.Alarms() {
+		kind, known := alarmTypes[alarm.Name]
+		if !known || q.Alarm != pb.AlarmType_NONE && q.Alarm != kind || disarms && q.MemberID != alarm.Node {
+			continue
+		}
+		if disarms && a.o.Group.SetAlarm(alarm.Name, alarm.Node, false) != nil {
+			return nil, rpctypes.ErrGRPCTimeout
+		}
+		reply.Alarms = append(reply.Alarms, &pb.AlarmMember{MemberID: alarm.Node, Alarm: kind})
+	}
+	return reply, nil
+}
+
+// Defragment has nothing to do: the store gives space back by itself.
+func (a *api) Defragment(context.Context, *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
+	return &pb.DefragmentResponse{Header: a.headerNow()}, nil
+}
+
+// HashKV returns 32 bits of the hash over all databases, by which members can be compared with each other.
+func (a *api) HashKV(ctx context.Context, q *pb.HashKVRequest) (reply *pb.HashKVResponse, err error) {
+	err = a.read(ctx, true, func(r *reading) error {
+		c, err := r.open(keyspace.KeySpan{}, q.Revision)
+		if err != nil {
+			return err
+		}
+		sum, err := a.o.Group.PartHash(c.rev, mvcc.Part{}, ctx.Done())
+		reply = &pb.HashKVResponse{Header: a.header(r.newest), Hash: uint32(sum), HashRevision: int64(c.rev), CompactRevision: cmp.Or(int64(r.floor), -1)}
+		return c.explain(err)
+	})
+	return reply, err
+}
+
+// health returns nil if this node can answer a read, and has none of etcd's alarms but the excluded ones.
+func (s *Service) health(ctx context.Context, serializable bool, excluded []string) error {
+	if unready := s.unready.Load(); unready != nil {
+		return *unready
+	}
+	alarms := s.o.Machine.Alarms()
+	if i := slices.IndexFunc(alarms, func(a sm.Alarm) bool { return alarmTypes[a.Name] != 0 && !slices.Contains(excluded, a.Name) }); i >= 0 {
+		return errors.New("ALARM " + alarms[i].Name)
+	}
+	switch {
+	case serializable:
+		return nil
+	case !s.o.Replica.Leader().Known:
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return s.awaitCurrent(ctx)
+}

@@ -1,0 +1,142 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+)
+
+// statuses are those of HTTP for the codes of gRPC. All others are 500.
+var statuses = map[codes.Code]int{
+	codes.InvalidArgument: http.StatusBadRequest, codes.OutOfRange: http.StatusBadRequest, codes.FailedPrecondition: http.StatusBadRequest,
+	codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden, codes.NotFound: http.StatusNotFound,
+	codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unimplemented: http.StatusNotImplemented, codes.Unavailable: http.StatusServiceUnavailable,
+}
+
+// exchange is an HTTP request with its response, as a stream of gRPC. The body has one request or several, and each reply of a stream is a line.
+type exchange struct {
+	ctx     context.Context
+	w       http.ResponseWriter
+	r       *http.Request
+	most    int64 // bytes of one request
+	streams bool
+	duplex  bool // the client may send while it receives
+	replied bool
+
+	reading  sync.Mutex // held by RecvMsg, which a stream calls on a goroutine of its own
+	body     io.LimitedReader
+	requests *json.Decoder // nil when the handler has returned, since the body must not be read then
+	asked    bool
+}
+
+func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, most int) *exchange {
+	x := &exchange{ctx: ctx, w: w, r: r, most: int64(most), body: io.LimitedReader{R: r.Body}}
+	x.requests = json.NewDecoder(&x.body)
+	return x
+}
+
+// beginStream reads a body of known length at once, so that the connection can be used again. Any other body is read while replies are sent.
+func (x *exchange) beginStream() error {
+	x.streams, x.duplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.most
+	if x.duplex {
+		x.w.Header().Set("Connection", "close")
+		return http.NewResponseController(x.w).EnableFullDuplex()
+	}
+	all, err := io.ReadAll(x.r.Body)
+	x.body.R = bytes.NewReader(all)
+	return err
+}
+
+// endStream ends a RecvMsg that still waits for the client.
+func (x *exchange) endStream() {
+	if x.duplex {
+		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now()) // it fails only if the connection is closed
+	}
+	x.reading.Lock()
+	defer x.reading.Unlock()
+	x.requests = nil
+}
+
+func (x *exchange) Context() context.Context   { return x.ctx }
+func (*exchange) SetHeader(metadata.MD) error  { return nil }
+func (*exchange) SendHeader(metadata.MD) error { return nil }
+func (*exchange) SetTrailer(metadata.MD)       {}
+
+// RecvMsg reads the next request. An empty body is one request without fields.
+func (x *exchange) RecvMsg(request any) error {
+	x.reading.Lock()
+	defer x.reading.Unlock()
+	if x.requests == nil {
+		return io.EOF
+	}
+	var text json.RawMessage
+	first := !x.asked
+	x.asked, x.body.N = true, x.most
+	err := x.requests.Decode(&text)
+	switch {
+	case err == nil:
+		err = decode(text, request.(proto.Message))
+	case x.body.N == 0:
+		return rpctypes.ErrGRPCRequestTooLarge
+	case err == io.EOF && first:
+		return nil
+	case err == io.EOF:
+		return err
+	}
+	if err != nil {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return nil
+}
+
+func (x *exchange) SendMsg(reply any) error {
+	text, err := encode(reply)
+	if err != nil {
+		return err
+	}
+	return x.line(http.StatusOK, map[string]any{"result": text})
+}
+
+// line sends a line of a stream as one chunk, since some clients parse chunk by chunk.
+func (x *exchange) line(code int, body any) error {
+	if !x.replied {
+		x.replied = true
+		writeJSON(x.w, code, body)
+	} else if err := json.NewEncoder(x.w).Encode(body); err != nil {
+		return err
+	}
+	return http.NewResponseController(x.w).Flush()
+}
+
+// fail sends an error, with the fields of both older and newer releases of etcd.
+func (x *exchange) fail(err error) {
+	s := status.Convert(err)
+	code := cmp.Or(statuses[s.Code()], http.StatusInternalServerError)
+	if !x.streams {
+		writeJSON(x.w, code, map[string]any{"error": s.Message(), "message": s.Message(), "code": s.Code()})
+		return
+	}
+	fields := map[string]any{"message": s.Message(), "code": s.Code(), "grpc_code": s.Code(), "http_code": code, "http_status": http.StatusText(code)}
+	_ = x.line(code, map[string]any{"error": fields}) // it fails only if the client has gone
+}
+
+// decode ignores unknown fields, as etcd does. Patroni sends some.
+func decode(text []byte, request proto.Message) error {
+	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text, request)
+}
+
+func encode(reply any) (json.RawMessage, error) {
+	return protojson.MarshalOptions{UseProtoNames: true}.Marshal(reply.(proto.Message))
+}

@@ -1,0 +1,129 @@
+// Package gateway serves etcd's gRPC services as JSON over HTTP/1.1, at etcd's paths. It calls the same handlers, and starts no goroutine.
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/genproto/googleapis/api/annotations"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+)
+
+// Options are what a Gateway needs beside the services.
+type Options struct {
+	Call       grpc.UnaryServerInterceptor
+	Stream     grpc.StreamServerInterceptor
+	Health     func(ctx context.Context, serializable bool, excludedAlarms []string) error
+	Version    string
+	RequestMax int // bytes of one request as JSON
+}
+
+// Gateway is an HTTP handler with which gRPC services are registered.
+type Gateway struct {
+	o   Options
+	mux *http.ServeMux
+}
+
+// New returns a Gateway without services.
+func New(o Options) *Gateway {
+	g := &Gateway{o, http.NewServeMux()}
+	g.mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, http.StatusOK, map[string]string{"etcdserver": o.Version, "etcdcluster": o.Version})
+	})
+	g.mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
+		query := r.URL.Query()
+		if err := o.Health(r.Context(), query.Get("serializable") == "true", query["exclude"]); err != nil {
+			writeJSON(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": status.Convert(err).Message()})
+			return
+		}
+		writeJSON(w, http.StatusOK, map[string]string{"health": "true", "reason": ""})
+	})
+	g.mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
+	g.mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if err := o.Health(r.Context(), false, []string{"NOSPACE"}); err != nil {
+			http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
+			return
+		}
+		io.WriteString(w, "ok\n")
+	})
+	return g
+}
+
+// ConnContext is for http.Server. It tells handlers the client's address as gRPC does.
+func ConnContext(ctx context.Context, c net.Conn) context.Context {
+	return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr()})
+}
+
+// RegisterService serves each call of a service at the paths that its definition names.
+func (g *Gateway) RegisterService(desc *grpc.ServiceDesc, service any) {
+	for _, m := range desc.Methods {
+		g.route(desc.ServiceName, m.MethodName, func(x *exchange) error {
+			reply, err := m.Handler(service, x.ctx, x.RecvMsg, g.o.Call)
+			if err != nil {
+				return err
+			}
+			text, err := encode(reply)
+			if err == nil {
+				writeJSON(x.w, http.StatusOK, text)
+			}
+			return err
+		})
+	}
+	for _, m := range desc.Streams {
+		info := &grpc.StreamServerInfo{FullMethod: "/" + desc.ServiceName + "/" + m.StreamName}
+		g.route(desc.ServiceName, m.StreamName, func(x *exchange) error {
+			if err := x.beginStream(); err != nil {
+				return err
+			}
+			defer x.endStream()
+			return g.o.Stream(service, x, info, m.Handler)
+		})
+	}
+}
+
+func (g *Gateway) route(service, method string, serve func(*exchange) error) {
+	handle := func(w http.ResponseWriter, r *http.Request) {
+		md := metadata.Pairs(rpctypes.TokenFieldNameGRPC, r.Header.Get("Authorization"), rpctypes.MetadataRequireLeaderKey, r.Header.Get("Grpc-Metadata-Hasleader"))
+		x := newExchange(metadata.NewIncomingContext(r.Context(), md), w, r, g.o.RequestMax)
+		if err := serve(x); err != nil {
+			x.fail(err)
+		}
+	}
+	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + method))
+	if err != nil {
+		panic("gateway: " + err.Error())
+	}
+	rule := proto.GetExtension(d.Options(), annotations.E_Http).(*annotations.HttpRule)
+	for _, rule := range append([]*annotations.HttpRule{rule}, rule.GetAdditionalBindings()...) {
+		if path, ok := strings.CutPrefix(rule.GetPost(), "/v3/"); ok {
+			g.mux.HandleFunc("POST /v3/"+path, handle)
+			g.mux.HandleFunc("POST /v3beta/"+path, handle)
+		}
+	}
+}
+
+// ServeHTTP refuses requests of web pages. Otherwise any page could write to a node on its reader's machine.
+func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Origin") != "" {
+		http.Error(w, "requests of web pages are not served", http.StatusForbidden)
+		return
+	}
+	g.mux.ServeHTTP(w, r)
+}
+
+func writeJSON(w http.ResponseWriter, code int, body any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(body) // it fails only if the client has gone
+}

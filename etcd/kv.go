@@ -1,0 +1,107 @@
+package etcd
+
+import (
+	"context"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/redoubt-db/redoubt/command"
+)
+
+// This file has the handlers of the service KV.
+
+func (a *api) Range(ctx context.Context, q *pb.RangeRequest) (*pb.RangeResponse, error) {
+	return a.readRange(ctx, q, nil)
+}
+
+func (a *api) RangeStream(q *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
+	send := func(part *pb.RangeResponse) error {
+		if err := a.awaitDurable(); err != nil {
+			return err
+		}
+		return stream.Send(&pb.RangeStreamResponse{RangeResponse: part})
+	}
+	last, err := a.readRange(stream.Context(), q, func(list []*mvccpb.KeyValue) error { return send(&pb.RangeResponse{Kvs: list}) })
+	if err != nil {
+		return err
+	}
+	return send(last)
+}
+
+func (a *api) readRange(ctx context.Context, q *pb.RangeRequest, send func([]*mvccpb.KeyValue) error) (reply *pb.RangeResponse, err error) {
+	if err := callerOf(ctx).checkRange(q); err != nil {
+		return nil, err
+	}
+	err = a.read(ctx, q.Serializable, func(r *reading) (err error) {
+		reply, err = r.rangeOf(q, send)
+		return err
+	})
+	return reply, err
+}
+
+func (a *api) Put(ctx context.Context, q *pb.PutRequest) (*pb.PutResponse, error) {
+	if err := callerOf(ctx).checkPut(q); err != nil {
+		return nil, err
+	}
+	got, err := a.write(ctx, 1, newTxn().say("THEN").put(q))
+	if err != nil {
+		return nil, err
+	}
+	got.begin()
+	reply := got.put(q)
+	reply.Header = a.header(got.end())
+	return reply, nil
+}
+
+func (a *api) DeleteRange(ctx context.Context, q *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
+	if err := callerOf(ctx).checkDelete(q); err != nil {
+		return nil, err
+	}
+	got, err := a.write(ctx, 0, newTxn().say("THEN").delete(q))
+	if err != nil {
+		return nil, err
+	}
+	got.begin()
+	reply := got.delete(q)
+	reply.Header = a.header(got.end())
+	return reply, nil
+}
+
+func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
+	all, err := callerOf(ctx).checkTxn(q, a.opsMax)
+	if err != nil {
+		return nil, err
+	}
+	if len(all.puts)+len(all.deletes) == 0 {
+		err = a.read(ctx, all.ranges > 0 && all.serializable == all.ranges, func(r *reading) (err error) {
+			reply, err = r.txnOf(q)
+			return err
+		})
+		return reply, err
+	}
+	got, err := a.write(ctx, len(all.puts), newTxn().txn(q))
+	if err != nil {
+		return nil, err
+	}
+	reply = got.txn(q)
+	r := reading{s: a.Service, ctx: ctx, newest: got.end()}
+	defer r.release()
+	for _, p := range got.past {
+		then, err := r.rangeOf(p.request, nil)
+		if err != nil {
+			return nil, errReplyLost
+		}
+		p.reply.Kvs, p.reply.Count, p.reply.More = then.Kvs, then.Count, then.More
+	}
+	reply.Header = a.header(r.newest)
+	return reply, nil
+}
+
+// Compact hides the history from etcd's clients. Redis' clients keep it, until the directives history-max-* let it go.
+func (a *api) Compact(ctx context.Context, q *pb.CompactionRequest) (*pb.CompactionResponse, error) {
+	if _, err := a.write(ctx, 0, words{}.say(command.EtcdCompact).number(q.Revision)); err != nil {
+		return nil, err
+	}
+	return &pb.CompactionResponse{Header: a.headerNow()}, nil
+}

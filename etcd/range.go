@@ -1,0 +1,310 @@
+package etcd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/redoubt-db/redoubt/etcd/internal/watches"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/txn"
+)
+
+// This file has the reads. Each is as of one revision, so it can release the store's lock between steps. At a revision only a tombstone ends a key.
+// So a key that is past its deadline stays in lists until watches are told of its deletion.
+
+const (
+	stepKeys   = 1000    // passed under one hold of the lock
+	stepBytes  = 1 << 20 // of keys and values in one step, about; a step is also a message of RangeStream
+	entryBytes = 150     // memory of one key in a reply, beside its name and value
+	replyShare = 4       // the replies that are being gathered may take this part of the node's memory
+	readTries  = 3       // of a read of the newest revision that compaction overtakes
+)
+
+// reading is one call's view of the store.
+type reading struct {
+	s      *Service
+	ctx    context.Context
+	newest uint64
+	floor  uint64
+	taken  int64 // its part of Service.replies
+}
+
+// read calls fn with a view of the newest revision.
+func (s *Service) read(ctx context.Context, serializable bool, fn func(*reading) error) (err error) {
+	if !serializable {
+		if err := s.awaitCurrent(ctx); err != nil {
+			return err
+		}
+	}
+	r := reading{s: s, ctx: ctx}
+	defer r.release()
+	for range readTries {
+		if r.newest, r.floor, err = s.newest(ctx); err == nil {
+			err = fn(&r)
+		}
+		if err != errOvertaken {
+			break
+		}
+		r.release()
+	}
+	return err
+}
+
+func (r *reading) take(bytes int) error {
+	r.taken += int64(bytes)
+	all, memory := r.s.replies.Add(int64(bytes)), r.s.o.Memory
+	if r.taken > math.MaxInt32 || r.taken > stepBytes && memory > 0 && all > memory/replyShare {
+		return errReplyTooLarge
+	}
+	return nil
+}
+
+func (r *reading) release() {
+	r.s.replies.Add(-r.taken)
+	r.taken = 0
+}
+
+// cursor walks over the strings of a span in steps.
+type cursor struct {
+	*reading
+	rev   uint64
+	asked bool             // the client has named the revision
+	rest  keyspace.KeySpan // From is nil at the end
+}
+
+// open returns a cursor as of a revision. 0 or less is the newest.
+func (r *reading) open(span keyspace.KeySpan, rev int64) (cursor, error) {
+	switch {
+	case rev <= 0:
+		return cursor{r, r.newest, false, span}, nil
+	case uint64(rev) > r.newest:
+		return cursor{}, mvcc.ErrFuture
+	case uint64(rev) < r.floor:
+		return cursor{}, mvcc.ErrCompacted
+	}
+	return cursor{r, uint64(rev), true, span}, nil
+}
+
+func (c *cursor) ended() bool { return c.rest.From == nil }
+
+// step runs work under the lock.
+func (c *cursor) step(work func(mvcc.View, mvcc.Keyspace)) error {
+	if c.ctx.Err() != nil {
+		return context.Cause(c.ctx)
+	}
+	return c.explain(c.s.locked(func(space *keyspace.Space) error {
+		v, err := space.Store.At(c.rev)
+		if err == nil {
+			work(v, v.Keyspace(c.s.db))
+		}
+		return err
+	}))
+}
+
+func (c *cursor) explain(err error) error {
+	if !c.asked && errors.Is(err, mvcc.ErrCompacted) {
+		return errOvertaken
+	}
+	return err
+}
+
+// next returns the strings of the next step, which may be none, and are not more than most. It reads cold values without the lock.
+func (c *cursor) next(most int64, values bool) (list []*mvccpb.KeyValue, err error) {
+	var cold map[*mvccpb.KeyValue]mvcc.Item
+	size := 0
+	add := func(it *mvcc.Item) bool {
+		kv := watches.KeyValue(it)
+		if size += entryBytes + len(it.Key); values {
+			kv.Value, size = bytes.Clone(it.Value), size+it.Len
+		}
+		if values && it.Cold {
+			if cold == nil {
+				cold = map[*mvccpb.KeyValue]mvcc.Item{}
+			}
+			it.Key = kv.Key
+			cold[kv] = *it
+		}
+		list = append(list, kv)
+		return int64(len(list)) < most && size < stepBytes
+	}
+	err = c.step(func(v mvcc.View, ks mvcc.Keyspace) {
+		if !c.rest.One {
+			c.rest.From = v.Strings(ks, c.rest.From, c.rest.To, stepKeys, add)
+			return
+		}
+		if it, ok := v.Lookup(ks, c.rest.From); ok && it.Type == mvcc.String {
+			add(&it)
+		}
+		c.rest.From = nil
+	})
+	if err = cmp.Or(err, c.take(size)); err != nil || cold == nil {
+		return list, err
+	}
+	err = errNoState
+	_ = c.s.o.Machine.Beside(func(space *keyspace.Space) error { // it fails only without a state
+		for kv, it := range cold {
+			if kv.Value, err = space.Store.View().Load(it); err != nil {
+				break
+			}
+		}
+		return nil
+	})
+	return list, c.explain(err)
+}
+
+// count passes the remaining strings, and returns their number.
+func (c *cursor) count() (total int64, err error) {
+	if c.rest.One && !c.ended() {
+		list, err := c.next(1, false)
+		return int64(len(list)), err
+	}
+	for err == nil && !c.ended() {
+		err = c.step(func(v mvcc.View, ks mvcc.Keyspace) {
+			var n int64
+			n, c.rest.From = v.CountStrings(ks, c.rest.From, c.rest.To, stepKeys)
+			total += n
+		})
+	}
+	return total, err
+}
+
+// rangeOf answers a Range. If send is not nil, it gets the first keys in parts, and the reply has only the last ones.
+func (r *reading) rangeOf(q *pb.RangeRequest, send func([]*mvccpb.KeyValue) error) (*pb.RangeResponse, error) {
+	c, err := r.open(spanOf(q.Key, q.RangeEnd), q.Revision)
+	if err != nil {
+		return nil, err
+	}
+	reply := &pb.RangeResponse{Header: r.s.header(r.newest)}
+	for most := keysNeeded(q); reply.Count < most && !c.ended(); {
+		if send != nil && isPlain(q) && len(reply.Kvs) > 0 {
+			if err := send(reply.Kvs); err != nil {
+				return nil, err
+			}
+			reply.Kvs, c.asked = nil, true // the read cannot begin again at another revision
+			r.release()
+		}
+		list, err := c.next(most-reply.Count, needsValues(q))
+		if err != nil {
+			return nil, err
+		}
+		reply.Kvs, reply.Count = append(reply.Kvs, list...), reply.Count+int64(len(list))
+	}
+	rest, err := c.count()
+	reply.Count += rest
+	arrange(q, reply)
+	return reply, err
+}
+
+// holds makes a compare.
+func (r *reading) holds(compare *txn.Compare) (bool, error) {
+	own := reading{s: r.s, ctx: r.ctx}
+	defer own.release()
+	holds := compare.HoldsForNone()
+	for c := (cursor{reading: &own, rev: r.newest, rest: compare.Span}); !c.ended(); own.release() {
+		list, err := c.next(stepKeys, compare.Field == txn.Value)
+		if err != nil {
+			return false, err
+		}
+		for _, kv := range list {
+			it := mvcc.Item{Value: kv.Value, Version: uint64(kv.Version)}
+			it.Create.Main, it.Mod.Main, it.Lease = uint64(kv.CreateRevision), uint64(kv.ModRevision), uint64(kv.Lease)
+			if holds = compare.Holds(&it); !holds {
+				return false, nil
+			}
+		}
+	}
+	return holds, nil
+}
+
+// txnOf answers a Txn that writes in no branch.
+func (r *reading) txnOf(q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
+	reply = &pb.TxnResponse{Header: r.s.header(r.newest), Succeeded: true}
+	for i := 0; i < len(q.Compare) && reply.Succeeded; i++ {
+		c := compareOf(q.Compare[i])
+		if reply.Succeeded, err = r.holds(&c); err != nil {
+			return nil, err
+		}
+	}
+	for _, op := range branchOf(q, reply.Succeeded) {
+		out := &pb.ResponseOp{}
+		if inner := op.GetRequestTxn(); inner != nil {
+			v := &pb.ResponseOp_ResponseTxn{}
+			v.ResponseTxn, err = r.txnOf(inner)
+			out.Response = v
+		} else {
+			v := &pb.ResponseOp_ResponseRange{}
+			v.ResponseRange, err = r.rangeOf(op.GetRequestRange(), nil)
+			out.Response = v
+		}
+		if err != nil {
+			return nil, err
+		}
+		reply.Responses = append(reply.Responses, out)
+	}
+	return reply, nil
+}
+
+// isPlain reports whether a Range asks for keys in their own order, without a filter.
+func isPlain(q *pb.RangeRequest) bool {
+	return q.SortTarget == pb.RangeRequest_KEY && q.SortOrder != pb.RangeRequest_DESCEND &&
+		q.MinModRevision|q.MaxModRevision|q.MinCreateRevision|q.MaxCreateRevision == 0
+}
+
+// keysNeeded returns how many of the first keys have to be read to answer a Range.
+func keysNeeded(q *pb.RangeRequest) int64 {
+	switch {
+	case q.CountOnly:
+		return 0
+	case q.Limit > 0 && isPlain(q):
+		return q.Limit
+	}
+	return math.MaxInt64
+}
+
+func needsValues(q *pb.RangeRequest) bool {
+	return !q.KeysOnly || q.SortTarget == pb.RangeRequest_VALUE
+}
+
+// arrange filters, sorts and cuts a reply that has the keys needed and the count.
+func arrange(q *pb.RangeRequest, reply *pb.RangeResponse) {
+	if isPlain(q) || q.CountOnly {
+		reply.More = !q.CountOnly && reply.Count > keysNeeded(q)
+		return
+	}
+	outside := func(n, least, most int64) bool { return n < least || most != 0 && n > most }
+	list := slices.DeleteFunc(reply.Kvs, func(kv *mvccpb.KeyValue) bool {
+		return outside(kv.ModRevision, q.MinModRevision, q.MaxModRevision) || outside(kv.CreateRevision, q.MinCreateRevision, q.MaxCreateRevision)
+	})
+	slices.SortStableFunc(list, func(a, b *mvccpb.KeyValue) int {
+		if q.SortOrder == pb.RangeRequest_DESCEND {
+			a, b = b, a
+		}
+		switch q.SortTarget {
+		case pb.RangeRequest_VERSION:
+			return cmp.Compare(a.Version, b.Version)
+		case pb.RangeRequest_CREATE:
+			return cmp.Compare(a.CreateRevision, b.CreateRevision)
+		case pb.RangeRequest_MOD:
+			return cmp.Compare(a.ModRevision, b.ModRevision)
+		case pb.RangeRequest_VALUE:
+			return bytes.Compare(a.Value, b.Value)
+		}
+		return bytes.Compare(a.Key, b.Key)
+	})
+	if reply.More = q.Limit > 0 && int64(len(list)) > q.Limit; reply.More {
+		list = list[:q.Limit]
+	}
+	if reply.Kvs = list; q.KeysOnly {
+		for _, kv := range list {
+			kv.Value = nil
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package etcd
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// The users are those of Redis' clients. A token is a user's name, and a signature over that name and the hashes of the user's passwords. It is made
+// with a key of the group. So every node accepts it, also after a restart, until the passwords change or the user is switched off.
+
+// nodeName is recorded with the changes that the service makes on its own.
+const nodeName = "etcd-port"
+
+// caller is the user of a call.
+type caller struct {
+	account  *accounts.Account
+	commands *acl.Commands
+	db       uint32
+	name     string // is recorded with the changes
+}
+
+type callerKey struct{}
+
+func callerOf(ctx context.Context) *caller { return ctx.Value(callerKey{}).(*caller) }
+
+func (s *Service) identify(ctx context.Context, from *remote) (*caller, error) {
+	c := &caller{account: s.o.Users.Normal(), commands: s.o.Users.Commands, db: s.db, name: from.host}
+	tokens := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)
+	if len(tokens) == 0 {
+		tokens = metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)
+	}
+	if len(tokens) == 0 || tokens[0] == "" {
+		if !s.o.Users.Open() {
+			return nil, rpctypes.ErrGRPCUserEmpty
+		}
+		return c, nil
+	}
+	token := strings.TrimPrefix(tokens[0], "Bearer ")
+	if c.account = s.accountOf(token); c.account == nil && s.awaitCurrent(ctx) == nil {
+		c.account = s.accountOf(token) // the node that gave it may have been ahead of this one
+	}
+	if c.account == nil {
+		return nil, rpctypes.ErrGRPCInvalidAuthToken
+	}
+	if c.account.Name != acl.Default {
+		c.name = keyspace.ClientName(c.account.Name)
+	}
+	return c, nil
+}
+
+// accountOf returns the account of a valid token, or nil.
+func (s *Service) accountOf(token string) *accounts.Account {
+	encoded, _, _ := strings.Cut(token, ".")
+	name, err := base64.RawURLEncoding.DecodeString(encoded)
+	account, key := s.o.Users.Find(string(name)), s.o.Users.MembersKey()
+	if err != nil || account == nil || key == "" {
+		return nil
+	}
+	if u := account.User(); u == nil || !u.On || !hmac.Equal([]byte(token), []byte(tokenOf(u, key))) {
+		return nil
+	}
+	return account
+}
+
+func tokenOf(u *acl.User, key string) string {
+	secrets := strings.Join(u.Passwords, " ")
+	if u.NoPass {
+		secrets = "nopass"
+	}
+	mac := hmac.New(sha256.New, []byte(key))
+	mac.Write([]byte("token " + u.Name + " " + secrets))
+	return base64.RawURLEncoding.EncodeToString([]byte(u.Name)) + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
+}
+
+// Authenticate returns a token. If there is no such user and none is needed, its error tells the client to go on without a token.
+func (a *api) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+	if err := a.awaitCurrent(ctx); err != nil {
+		return nil, err
+	}
+	users := a.o.Users
+	var user *acl.User
+	if account := users.Find(r.Name); account != nil {
+		user = account.User()
+	}
+	switch {
+	case user == nil && users.Open():
+		return nil, rpctypes.ErrGRPCAuthNotEnabled
+	case user == nil || !user.Admits([]byte(r.Password)):
+		return nil, rpctypes.ErrGRPCAuthFailed
+	}
+	// A node that has always been alone has no key yet.
+	err := a.poll(ctx, func() bool {
+		users.Review(true, func(work func()) { work() })
+		return users.MembersKey() != ""
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.AuthenticateResponse{Header: a.headerNow(), Token: tokenOf(user, users.MembersKey())}, nil
+}
+
+// AuthStatus tells whether clients have to log in.
+func (a *api) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
+	reply := &pb.AuthStatusResponse{Header: a.headerNow(), Enabled: !a.o.Users.Open()}
+	return reply, a.locked(func(space *keyspace.Space) error {
+		reply.AuthRevision = space.UsersSerial()
+		return nil
+	})
+}
+
+func (c *caller) mayRun(command string) error { return c.judge(command, nil, nil) }
+
+func (c *caller) mayRead(s keyspace.KeySpan) error {
+	if s.One {
+		return c.mayUse("get", s, acl.ReadKey)
+	}
+	return c.mayUse("revision|range", s, acl.ReadKey)
+}
+
+// mayWrite checks a write, which may also return what it replaces.
+func (c *caller) mayWrite(command string, s keyspace.KeySpan, prev bool) error {
+	if prev {
+		return c.mayUse(command, s, acl.ReadKey|acl.WriteKey)
+	}
+	return c.mayUse(command, s, acl.WriteKey)
+}
+
+func (c *caller) mayUse(command string, s keyspace.KeySpan, need acl.Access) error {
+	if c.account.Rights() == nil {
+		return nil
+	}
+	if !s.One {
+		need |= acl.Span
+	}
+	return c.judge(command, [][]byte{nil, nil, s.From, s.To}, []acl.Use{{At: 2, For: need}}) // a rule about a first argument must not see the key
+}
+
+func (c *caller) judge(command string, args [][]byte, uses []acl.Use) error {
+	rights := c.account.Rights()
+	if rights == nil {
+		return nil
+	}
+	if id, ok := c.commands.ID(command); !ok || rights.JudgeIn(c.db, id, args, uses).Missing != acl.Nothing {
+		return rpctypes.ErrGRPCPermissionDenied
+	}
+	return nil
+}

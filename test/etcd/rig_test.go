@@ -1,0 +1,94 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/redoubt-db/redoubt/test/process"
+)
+
+// patience is for things that take a moment on a machine without other work.
+const patience = 2 * time.Minute
+
+var program string
+
+func TestMain(m *testing.M) { os.Exit(process.BuildAndRun(m, &program)) }
+
+// must panics on an error, so that calls can be nested.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func local(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+
+func need(t *testing.T, program string) {
+	if _, err := exec.LookPath(program); err != nil {
+		t.Skipf("%s is not installed", program)
+	}
+}
+
+func within(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// startOurs returns the address of etcd-port of a new node.
+func startOurs(t *testing.T, more ...string) string {
+	port := must(process.FreePort())
+	command := strings.ReplaceAll(process.Redoubt, "{redoubt}", program)
+	s := must(process.Start(command, must(process.FreePort()), t.TempDir(), patience, append(more, "--bind", "127.0.0.1", "--etcd-port", strconv.Itoa(port))...))
+	t.Cleanup(s.Kill)
+	return local(port)
+}
+
+// startTheirs returns the address of a new etcd.
+func startTheirs(t *testing.T) string {
+	need(t, "etcd")
+	port := must(process.FreePort())
+	client, peer := "http://"+local(port), "http://"+local(must(process.FreePort()))
+	s := must(process.Launch("etcd --data-dir {dir} --name one", port, t.TempDir(), "--initial-cluster", "one="+peer,
+		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer))
+	t.Cleanup(s.Kill)
+	if _, err := dial(t, local(port)).Get(within(t), "ready"); err != nil {
+		t.Fatalf("%v\n%s", err, s.Tail())
+	}
+	return local(port)
+}
+
+func dial(t *testing.T, addresses ...string) *clientv3.Client {
+	c := must(clientv3.New(clientv3.Config{Endpoints: addresses, Logger: zap.NewNop()}))
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// same runs a scenario on a new etcd and on a new node. Both must make it note the same.
+func same(t *testing.T, scenario func(address string, note func(...any))) {
+	t.Parallel()
+	var notes [2][]string
+	for i, address := range []string{startTheirs(t), startOurs(t)} {
+		scenario(address, func(what ...any) { notes[i] = append(notes[i], fmt.Sprintln(what...)) })
+	}
+	if len(notes[0]) == 0 || len(notes[0]) != len(notes[1]) {
+		t.Errorf("%d notes with etcd, and %d here", len(notes[0]), len(notes[1]))
+	}
+	for i, wrong := 0, 0; i < min(len(notes[0]), len(notes[1])) && wrong < 5; i++ {
+		if notes[0][i] != notes[1][i] {
+			wrong++
+			t.Errorf("note %d\netcd: %shere: %s", i, notes[0][i], notes[1][i])
+		}
+	}
+	t.Logf("%d notes", len(notes[0]))
+}
