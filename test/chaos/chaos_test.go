@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 var (
@@ -70,7 +71,7 @@ type workload struct {
 }
 
 func workloads() []workload {
-	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets()} // followers notes where the round begins
+	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), etcdWatches(), etcdLocks()} // followers notes where the round begins
 }
 
 func (tr *trial) now() time.Duration { return time.Since(tr.began) }
@@ -321,7 +322,9 @@ func (tr *trial) addPlace(i int) error {
 		n.Host, n.Prefix = tr.net.host(i), "nsenter --net=/run/netns/"+tr.net.space(i)+" "+n.Prefix
 		n.Args = []string{"--bind", n.Host, "--raft-bind", n.Host}
 	}
-	return nil
+	port, err := process.FreePort()
+	n.Args = append(n.Args, "--etcd-port", strconv.Itoa(port), "--etcd-progress-interval", "200")
+	return err
 }
 
 // makeDisks mounts one for each node.

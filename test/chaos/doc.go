@@ -7,7 +7,8 @@
 //	go test ./test/chaos                          the short form, and histories with known faults for the checks
 //
 // Clients on every node count, compare and set, read stale, move money between accounts, push and pop, let keys expire, hold leases, take tokens by script, and write
-// strings, hashes, sets, sorted sets and lists. After each round the faults end, and the replies are compared with possible histories: linearizable
+// strings, hashes, sets, sorted sets and lists. Clients of etcd's API watch a key and take a lock.
+// After each round the faults end, and the replies are compared with possible histories: linearizable
 // by porcupine, or by a rule of their own. The nodes' states must have the same hash. If something is wrong, histories, logs and disks are kept, and
 // the run says where.
 //
