@@ -1,6 +1,6 @@
 # The commands of this project, each one line that can be typed as well.
 
-.PHONY: build package package-cluster test race ci lint crash chaos failover goredis smoke compat differential extremes bench bench-memory bench-elements bench-compaction bench-cluster bigkeys docs
+.PHONY: build package package-cluster test race ci lint crash chaos etcd kubernetes bench-etcd failover goredis smoke compat differential extremes bench bench-memory bench-elements bench-compaction bench-cluster bigkeys docs
 
 build:
 	go build -o redoubt ./cmd/redoubt
@@ -40,6 +40,19 @@ SEED ?= 0
 chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false)
+
+# etcd's clients, here and with Debian's etcd.
+etcd:
+	go test -C test/etcd -count=1 -timeout 1h -v . -args -requests 30000 -seed $(SEED)
+
+# The tests of Kubernetes' etcd3 store and watch cache, against this server. The first build is long. Some of them need to run side by side.
+kubernetes: build
+	REDOUBT=$(CURDIR)/redoubt go test -C test/etcd/kubernetes -vet=off -count=1 -timeout 1h -p 1 -parallel 4 \
+		k8s.io/apiserver/pkg/storage/etcd3 k8s.io/apiserver/pkg/storage/cacher
+
+# etcd's own client against three nodes of this server and three of etcd.
+bench-etcd:
+	go run ./bench/cluster -as-etcd -against etcd -tests write,read,event -where leader -clients 1,64 -conns 4 -keys 5000 -seconds 1.2 $(ARGS)
 
 # The pause that clients of the other nodes notice when the leader is killed, KILLS times.
 KILLS ?= 30

@@ -19,7 +19,7 @@ const (
 	etcdCommand = "etcd --data-dir {dir} --initial-cluster-state new --initial-cluster-token bench --quota-backend-bytes 8589934592 --log-level warn"
 )
 
-// etcd is three nodes of etcd. A program of its own, etcdload, makes the load, so that gRPC stays out of this module.
+// etcd is three nodes of etcd. A program of its own, etcdload, makes the load, so that etcd's client library stays out of this module.
 type etcd struct {
 	*trio
 	generator string // the binary
@@ -30,11 +30,10 @@ func formEtcd(o options, base string) (contender, error) {
 	if _, err := exec.LookPath("etcd"); err != nil {
 		return nil, fmt.Errorf("%w (bash bench/cluster/tools.sh installs it)", err)
 	}
-	e := etcd{generator: filepath.Join(base, "etcdload"), client: o.etcd}
-	if err := e.build(); err != nil {
+	e, err := etcdClients(o, base)
+	if err != nil {
 		return nil, err
 	}
-	var err error
 	if e.trio, err = newTrio(base, "etcd"); err != nil {
 		return nil, err
 	}
@@ -56,6 +55,12 @@ func formEtcd(o options, base string) (contender, error) {
 		return nil, fmt.Errorf("%w\n%s", err, e.srvs[0].Tail())
 	}
 	return e, nil
+}
+
+// etcdClients returns the generator without nodes.
+func etcdClients(o options, base string) (etcd, error) {
+	e := etcd{generator: filepath.Join(base, "etcdload"), client: o.etcd}
+	return e, e.build()
 }
 
 // build compiles the generator, wherever in the module this program was started.
@@ -118,6 +123,9 @@ func (e etcd) fill(keys int) error {
 }
 
 func (e etcd) run(j job) (result, error) {
+	if j.event {
+		return e.load("event", j)
+	}
 	if j.write {
 		return e.load("put", j)
 	}

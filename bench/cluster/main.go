@@ -4,6 +4,7 @@
 //	make bench-cluster
 //	go run ./bench/cluster -seconds 2 -runs 1 -clients 50 -tests write
 //	go run ./bench/cluster -against ""
+//	make bench-etcd
 //	go run ./bench/cluster -etcd-client raw -generator goroutines
 //	go run ./bench/cluster -clients 50 -conns 0,1
 //	go run ./bench/cluster -against redoubt=/tmp/before -seconds 0.5 -runs 20
@@ -36,6 +37,7 @@ type options struct {
 	runs    int
 	keys    int
 	etcd    string // its client
+	asEtcd  bool   // this server gets etcd's client too
 	by      string // the generator for RESP
 	seconds time.Duration
 	clients []int
@@ -52,6 +54,7 @@ type options struct {
 // job is one run: a number of clients on one node, for some time.
 type job struct {
 	write   bool
+	event   bool // from a Put to the watches of all clients
 	addr    string
 	clients int
 	keys    int
@@ -88,10 +91,11 @@ func parse() options {
 	flag.Float64Var(&seconds, "seconds", 5, "how long a run takes")
 	flag.IntVar(&o.keys, "keys", 20_000, "keys that are written and read")
 	flag.StringVar(&o.etcd, "etcd-client", "own", "what etcd's clients are: own, etcd's client library for Go, or raw, gRPC with nothing in between")
+	flag.BoolVar(&o.asEtcd, "as-etcd", false, "measure this server at its etcd-port, with the same client as etcd")
 	flag.StringVar(&o.by, "generator", generators()[0], "what the clients of Redis' protocol are: "+strings.Join(generators(), ", "))
 	flag.StringVar(&clients, "clients", "1,50,200", "clients at once")
 	flag.StringVar(&conns, "conns", "0", "connections that the clients share, as goroutines of one program may; 0: one each")
-	flag.StringVar(&tests, "tests", "write,read", "write, read or both")
+	flag.StringVar(&tests, "tests", "write,read", "write, read, and with -as-etcd event: from a Put until each client has it from its watch")
 	flag.StringVar(&where, "where", "leader,follower", "the nodes that are asked")
 	flag.StringVar(&against, "against", "etcd,redis", "what to compare with; redoubt=FILE is another build of this server")
 	flag.StringVar(&o.dir, "dir", "", "a folder on the disk to measure; empty is the system's for temporary files")
@@ -103,6 +107,10 @@ func parse() options {
 	o.tests, o.where, o.against, o.args = split(tests), split(where), split(against), strings.Fields(args)
 	if !slices.Contains(generators(), o.by) || !slices.Contains([]string{"own", "raw"}, o.etcd) {
 		fmt.Fprintln(os.Stderr, "cluster: -generator:", o.by, "-etcd-client:", o.etcd)
+		os.Exit(2)
+	}
+	if slices.Contains(o.tests, "event") && (!o.asEtcd || slices.Contains(o.against, "redis")) {
+		fmt.Fprintln(os.Stderr, "cluster: -tests event needs -as-etcd, and is not for redis")
 		os.Exit(2)
 	}
 	o.clients, o.conns = numbers("-clients", clients, 1), numbers("-conns", conns, 0)
@@ -151,7 +159,7 @@ func run(o options) error {
 		for _, where := range o.where {
 			for _, clients := range o.clients {
 				for _, conns := range o.conns {
-					if err := row(o, groups, test, where, job{write: test == "write", clients: clients, conns: conns}); err != nil {
+					if err := row(o, groups, test, where, job{write: test == "write", event: test == "event", clients: clients, conns: conns}); err != nil {
 						return err
 					}
 				}
@@ -167,10 +175,13 @@ func (o options) clientsSay() string {
 	says := "Clients of Redis' protocol: " + map[string]string{
 		byRing: "one thread for all, by io_uring.", byThread: "one thread for all.", byGoroutines: "a goroutine each.",
 	}[o.by]
-	if !slices.Contains(o.against, "etcd") {
+	if !slices.Contains(o.against, "etcd") && !o.asEtcd {
 		return says
 	}
 	library := map[string]string{"own": "etcd's own client library for Go", "raw": "gRPC with etcd's messages and nothing in between"}
+	if o.asEtcd {
+		return "Clients of this server and of etcd: " + library[o.etcd] + "."
+	}
 	return fmt.Sprintf("%s Of etcd: %s.", says, library[o.etcd])
 }
 

@@ -75,6 +75,9 @@ type redoubt struct {
 	*trio
 	profile string // the folder for profiles, "" for none
 	metrics []int  // the nodes' ports for them
+
+	clients etcd              // with -as-etcd
+	doors   map[string]string // then the address of each node's etcd-port, by that of its port
 }
 
 func formRedoubt(o options, base string) (contender, error) {
@@ -88,12 +91,26 @@ func formRedoubt(o options, base string) (contender, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := redoubt{trio: t, profile: o.profile}
+	r := redoubt{trio: t, profile: o.profile, doors: map[string]string{}}
+	if o.asEtcd {
+		if r.clients, err = etcdClients(o, base); err != nil {
+			return nil, err
+		}
+	}
 	command := strings.ReplaceAll(process.Redoubt, "{redoubt}", binary)
 	for i := range nodes {
 		more := slices.Clone(o.args)
 		if i > 0 {
 			more = append(more, "--join", t.srvs[0].Addr)
+		}
+		if o.asEtcd {
+			port, err := process.FreePort()
+			if err != nil {
+				t.kill()
+				return nil, err
+			}
+			r.doors["127.0.0.1:"+strconv.Itoa(t.ports[i])] = "127.0.0.1:" + strconv.Itoa(port)
+			more = append(more, "--etcd-port", strconv.Itoa(port))
 		}
 		if o.profile != "" {
 			port, err := process.FreePort()
@@ -158,6 +175,11 @@ func (r redoubt) fill(keys int) error { return fill(r.srvs[0].Addr, keys) }
 
 func (r redoubt) run(j job) (got result, err error) {
 	runs := func() (err error) {
+		if len(r.doors) > 0 {
+			j.addr = r.doors[j.addr]
+			got, err = r.clients.run(j)
+			return err
+		}
 		got, err = generator{job: j}.run()
 		return err
 	}

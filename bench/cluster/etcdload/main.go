@@ -1,7 +1,7 @@
-// Etcdload is the load that bench/cluster puts on etcd: goroutines of one program, with one request in flight each, on connections of their own or on
+// Etcdload is the load that bench/cluster puts on etcd, and on this server's etcd-port: goroutines of one program, with one request in flight each, on connections of their own or on
 // shared ones. They go through etcd's own client library, which is what etcd's users run, or through plain gRPC with etcd's own messages,
 // which is the least that a request can cost a generator: the difference is what the library takes of the processors that the nodes
-// run on too. It prints what bench/cluster calls a result. It is a module of its own, so that none of this is a dependency of the server.
+// run on too. It prints what bench/cluster calls a result. It is a module of its own, so that the library is no dependency of the server.
 package main
 
 import (
@@ -59,7 +59,7 @@ type result struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.test, "test", "put", "put, range (linearizable), or fill: every key once")
+	flag.StringVar(&o.test, "test", "put", "put, range (linearizable), event (from a Put to the watches of all clients), or fill: every key once")
 	flag.StringVar(&o.client, "client", "own", "own, etcd's client library, or raw, gRPC with nothing in between")
 	flag.StringVar(&o.addr, "addr", "127.0.0.1:2379", "the node")
 	flag.IntVar(&o.clients, "clients", 50, "requests in flight")
@@ -96,6 +96,9 @@ func run(o options) (result, error) {
 		}
 		defer s.close()
 		stores = append(stores, s)
+	}
+	if o.test == "event" {
+		return runEvents(o, stores)
 	}
 	values := values(o.bytes)
 	workers := make([]*worker, o.clients)

@@ -2,22 +2,19 @@ package main
 
 import (
 	"context"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
 )
 
 // own is etcd's client library as it comes: with its balancer, its retries and its tokens around every call.
 type own struct{ client *clientv3.Client }
 
 func dialOwn(ctx context.Context, addr string) (store, error) {
-	end, _ := ctx.Deadline()
-	c, err := clientv3.New(clientv3.Config{Endpoints: []string{addr}, DialTimeout: time.Until(end), DialOptions: []grpc.DialOption{grpc.WithBlock()}})
+	c, err := clientv3.New(clientv3.Config{Endpoints: []string{addr}})
 	if err != nil {
 		return nil, err
 	}
-	return own{c}, nil
+	return own{c}, connect(ctx, c.ActiveConnection())
 }
 
 func (o own) put(key, value string) error {

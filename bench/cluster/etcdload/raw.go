@@ -5,6 +5,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 )
 
@@ -15,11 +16,22 @@ type raw struct {
 }
 
 func dialRaw(ctx context.Context, addr string) (store, error) {
-	c, err := grpc.DialContext(ctx, addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithBlock())
+	c, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return nil, err
 	}
-	return raw{conn: c, kv: pb.NewKVClient(c)}, nil
+	return raw{conn: c, kv: pb.NewKVClient(c)}, connect(ctx, c)
+}
+
+// connect returns when the connection stands, so that its making is not measured.
+func connect(ctx context.Context, c *grpc.ClientConn) error {
+	c.Connect()
+	for state := c.GetState(); state != connectivity.Ready; state = c.GetState() {
+		if !c.WaitForStateChange(ctx, state) {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 func (r raw) put(key, value string) error {
