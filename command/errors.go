@@ -88,6 +88,7 @@ var texts = []struct {
 	{mvcc.ErrFuture, errFuture},
 	{txn.ErrSyntax, errSyntax},
 	{txn.ErrSpans, "ERR the transaction names too many ranges"},
+	{keyspace.ErrSpanInShard, "ERR a cluster of several shards has no ranges of keys"},
 	{txn.ErrDeep, "ERR transactions are nested too deeply"},
 	{mvcc.ErrPastTooLarge, errPastLarge},
 }

@@ -11,10 +11,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
+const inShard = "this group is one of several shards, and etcd's clients need all keys in one group; start without etcd-port"
+
 // Clients know etcd's errors by their texts, so those are used wherever they fit. These are for what cannot happen in etcd.
 var (
 	errOldMembers    = own(codes.Unavailable, "etcd's clients are served as soon as all members run a version that knows them")
 	errOtherDatabase = own(codes.Unavailable, "etcd-database has changed; restart this node")
+	errShard         = own(codes.FailedPrecondition, inShard)
 	errNoState       = own(codes.Unavailable, "this node is loading its data")
 	errOvertaken     = own(codes.Unavailable, "compaction has overtaken the read; try again, or keep more history")
 	errReplyLost     = own(codes.Unavailable, "the transaction was applied, but its ranges of earlier revisions could not be read")

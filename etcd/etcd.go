@@ -18,6 +18,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -96,6 +97,9 @@ func Open(o Options, attach func(*Service)) error {
 	s := &Service{o: o, db: uint32(view.Int("etcd-database")), opsMax: int(view.Int("etcd-max-txn-ops")), requestMax: int(view.Bytes("etcd-max-request-size"))}
 	if n := view.Int("databases"); int64(s.db) >= n {
 		return fmt.Errorf("etcd-database is %d, but the databases are 0 to %d", s.db, n-1)
+	}
+	if o.Machine.Slots() != nil {
+		return errors.New(inShard)
 	}
 	var err error
 	if s.url, err = ownURL(o); err != nil {
@@ -186,6 +190,9 @@ func (s *Service) prepare() error {
 	}
 	if err == nil && !listed {
 		_, err = await(s.life, s.submit(nodeName, 0, members.ConfigRequest(urlNews(s.o, s.url))))
+	}
+	if s.o.Machine.Slots() != nil { // the group has become a shard before it knew of this port
+		return errShard
 	}
 	return err
 }

@@ -3,12 +3,15 @@ package etcd_test
 import (
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/server"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -149,4 +152,24 @@ func TestBeforeAllMembersKnowIt(t *testing.T) {
 	n.Say("HSET h f v")
 	n.Say("SET h s")
 	n.Contains("REVISION KEY h", "2) (integer) 1\n")
+}
+
+func TestNoShards(t *testing.T) {
+	dir, other := t.TempDir(), start(t, "--etcd-port", "0")
+	n := start(t, "--dir", dir)
+	n.Contains("RAFT SHARD ADD "+other.redis, "without etcd-port")
+	other.Contains("RAFT SHARD ADD "+n.redis, "without etcd-port")
+	n.srv.Close()
+
+	n = start(t, "--dir", dir, "--etcd-port", "0")
+	talk.Until(t, "the group has forgotten the port", func() bool { return n.Say("RAFT SHARD ADD "+other.redis) == "OK" })
+	n.Contains("TXN THEN SET a 1", "OK")
+	n.Contains("TXN THEN SET a 1 DELRANGE a b", "several shards")
+	n.Contains("REVISION RANGE a b", "several shards")
+	n.srv.Close()
+
+	set, _ := talk.Configure(t, "--dir", dir, "--etcd-port", fmt.Sprint(must(process.FreePort())))
+	if _, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "without etcd-port") {
+		t.Errorf("the start of a shard: %v", err)
+	}
 }

@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -20,12 +21,18 @@ func (s KeySpan) Has(key []byte) bool {
 	return bytes.Compare(key, s.From) >= 0 && (len(s.To) == 0 || bytes.Compare(key, s.To) < 0)
 }
 
+// ErrSpanInShard means that a range of keys was named in one of several shards.
+var ErrSpanInShard = errors.New("keyspace: range of keys in a shard")
+
 // entryBytes is the memory of one key in a reply, beside its name and value.
 const entryBytes = 200
 
 // Strings calls fn with the first strings that are at least from and below to, in order. Key and Value stay valid as long as the view. It returns
 // the key of the first string beyond the limit, or nil. A view that pauses is pinned, and the error is mvcc.ErrCompacted if compaction passes it.
 func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyond []byte, err error) {
+	if v.space.Slots() != nil {
+		return nil, ErrSpanInShard
+	}
 	pauses := v.Pauses && v.Pin()
 	for {
 		from = v.mv.Strings(v.ks, from, to, pauseEvery, func(it *mvcc.Item) bool {

@@ -48,6 +48,8 @@ func Unfit(s *keyspace.Space, first, follows bool) error {
 		return errors.New("the group is a shard of a cluster already")
 	case follows:
 		return errors.New("the group follows another server: end that with REPLICAOF NO ONE")
+	case len(s.EtcdURLs()) > 0:
+		return errors.New("the group serves etcd's clients, which need all keys in one group: restart its members without etcd-port")
 	case s.Leases.Len() > 0:
 		return errors.New("the group has leases, which a cluster of several shards does not support")
 	case !first && (hasKeys || len(view.Libraries()) > 0):

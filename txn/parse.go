@@ -25,6 +25,7 @@ var (
 func Parse(words [][]byte, d Dialect) (*Txn, error) {
 	p := parser{words: words, at: 1, dialect: d}
 	t := p.txn(1)
+	t.spans = p.spans > 0
 	if p.at < len(words) {
 		p.fail(ErrSyntax)
 	}

@@ -18,6 +18,9 @@ import (
 //	SET, KEPT                       OK
 //	TXN                             a reply like this one
 func (t *Txn) Run(tx *keyspace.Tx, d Dialect, heard bool) (resp.Value, error) {
+	if t.spans && tx.Slots() != nil {
+		return resp.None, keyspace.ErrSpanInShard
+	}
 	r := runner{tx, d, heard}
 	if err := r.decide(t); err != nil {
 		return resp.None, err

@@ -27,6 +27,7 @@ const (
 type Txn struct {
 	compares        []Compare
 	then, otherwise []step
+	spans           bool // it names a range somewhere; set only for the outermost
 	holds           bool // the outcome of the compares
 }
 
