@@ -91,6 +91,16 @@ func (tx *Tx) take(n int) {
 	}
 }
 
+// longElement is the length from which the fixed cost of a change does not cover an element's copy on its way to disk.
+const longElement = 1 << 10
+
+// takeElement counts the bytes of a long element a second time, as those of a string are.
+func (tx *Tx) takeElement(bytes int) {
+	if bytes >= longElement && tx.work.budget != nil {
+		tx.mv.Allowance().Take(bytes)
+	}
+}
+
 // stringMax returns the length limit of a string.
 func (tx *Tx) stringMax() int {
 	if tx.Since(SemanticsOfBounds) {

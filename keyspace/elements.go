@@ -114,6 +114,7 @@ func (e *elements) put(el mvcc.Element) bool {
 		e.make(HintCompact)
 	}
 	e.tx.work.read(len(el.Name) + len(el.Value))
+	e.tx.takeElement(len(el.Name) + len(el.Value))
 	return e.tx.mv.PutElement(e.it.Ref, el)
 }
 
@@ -267,6 +268,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 		})
 		for _, e := range list {
 			tx.work.read(len(e.Name) + len(e.Value))
+			tx.takeElement(len(e.Name) + len(e.Value))
 			tx.mv.PutElement(made.Ref, e)
 		}
 	}

@@ -50,6 +50,7 @@ func (l *List) Push(end End, items ...[]byte) int {
 		if !l.live {
 			l.make(HintCompact)
 		}
+		l.tx.takeElement(len(item))
 		l.tx.mv.Push(&l.it, end == Right, mvcc.Element{Major: place, Value: item})
 		if place++; end == Left {
 			place -= 2

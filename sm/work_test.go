@@ -202,3 +202,13 @@ func TestRepliesToWrites(t *testing.T) {
 	r.expect(r.multi(nil, "GETEX k PERSIST", "GETEX k PERSIST", "SET a 1"), "*3|"+want)
 	r.expect(strings.Join(r.run(new(batch).command("GETEX k PERSIST").command("GETEX k PERSIST").command("SET a 1")), ""), want)
 }
+
+func TestLongElementsCountTwice(t *testing.T) {
+	r := newTypedRig(t, NewestSemantics)
+	long := strings.Repeat("x", 60_000)
+	r.do("SADD s " + long)
+	r.do(" CONFIG max-result-size 100000")
+	for _, line := range []string{"SUNIONSTORE d s", "COPY s d", "RPUSH d " + long} {
+		r.expect(r.do(line), tooMuch)
+	}
+}
