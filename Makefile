@@ -39,7 +39,7 @@ INTERVAL ?= 2s
 SEED ?= 0
 chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
-		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false)
+		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -large "$(LARGE)"
 
 # etcd's clients, here and with Debian's etcd.
 etcd:

@@ -7,6 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -32,12 +33,19 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.Listening, o.Audience = svc.hub.listening, svc.hub.audience
 	o.OnCommit, o.Cached, o.Blocked = svc.committed, svc.cached, svc.commandBlocked
 	o.Slots, o.Redirect, o.Relay = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
+	o.Drafted = svc.writer.Changed
+	o.Held = func(job uint64, keys []mvcc.Seen, held bool) {
+		svc.holds.Set(job, keys, held && !svc.node.Loading.Load()) // the jobs in the log of a node that starts are mostly over
+	}
 	return o
 }
 
 // Join gives the service the state machine that was made with its hooks, before that applies anything.
 func (svc *Service) Join(m *sm.Machine) {
 	svc.machine = m
+	svc.large = large.New(large.Options{
+		Life: svc.life, Conf: svc.conf, Machine: m, Writer: svc.writer, Holds: &svc.holds, Estimate: svc.clock.Estimate, Heavy: svc.pool.Run,
+	})
 	m.ShowScripts(scriptWitness{svc})
 }
 

@@ -50,7 +50,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if e = e.form(args); e.quiets != nil {
 		e = svc.scriptForm(e, args)
 	}
-	if park := s.mustPark(e, args) || s.waitsForRoom(e, args); park {
+	if park := s.mustPark(e, args) || s.waitsForRoom(e, args) || s.waitsForLarge(e, args); park {
 		s.parked = true
 		return false
 	}

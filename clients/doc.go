@@ -6,7 +6,7 @@
 //
 // A command is parsed in Session.go, found in table.go, and checked in dispatch.go. Then it takes one of four ways:
 //
-//	a write                writes.go, package commit, replies.go
+//	a write                writes.go, package commit, replies.go; large.go if it would keep others waiting
 //	a read                 reads.go
 //	a command that waits   blocking.go
 //	a session command      its handler runs at once, in cmd_*.go here or in package server; late.go if it takes long

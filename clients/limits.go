@@ -1,12 +1,14 @@
 package clients
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -15,6 +17,7 @@ import (
 type limits struct {
 	resp.Limits
 	Request int64 // max-request-size, in bytes of an encoded request
+	Few     int   // large-request-changes
 	Output  conf.OutputLimit
 	PubSub  conf.OutputLimit // replaces Output for clients with a subscription
 }
@@ -36,6 +39,7 @@ func (svc *Service) applyConf([]string) {
 			Query:   view.Bytes("client-query-buffer-limit"),
 		},
 		Request: view.Bytes("max-request-size"),
+		Few:     int(cmp.Or(view.Int("large-request-changes"), large.Never)),
 		Output:  view.OutputLimit("normal"),
 		PubSub:  view.OutputLimit("pubsub"),
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -203,7 +204,13 @@ func (s *Session) goOn() resp.Value {
 	s.exec = nil
 	s.waiting = s.db != x.db && len(x.guards) > 0
 	s.executed = append(s.executed, executed{x.queued, x.bytes, s.waiting, x.db})
-	s.loop.credit(s)
+	if s.large.way == large.Beside {
+		op := sm.LocalOp{Slots: slots(x.ops), Patient: true}
+		s.keepsOp(&op)
+		s.stageBeside(sm.AppendMulti(nil, x.guards, x.ops), op)
+		return resp.None
+	}
+	s.beginRequest()
 	s.loop.stage.body = sm.AppendMulti(s.loop.stage.body, x.guards, x.ops)
 	op := s.loop.stageOp(sm.OpRequest, s.owner(), s.proto)
 	op.Slots, op.Patient = slots(x.ops), true

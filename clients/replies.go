@@ -88,6 +88,10 @@ func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 	if s.closed || !d.err.IsNone() || mute && !op.Late {
 		op.DropKept()
 	}
+	if op.Large != nil {
+		s.deliverLarge(op, reply, d, mute)
+		return
+	}
 	if op.Late && d.err.IsNone() {
 		s.putOff(op, mute)
 		return

@@ -18,6 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
@@ -102,6 +103,8 @@ type Service struct {
 	hub      hub
 	changes  *watch.Log
 	waiters  waiters
+	large    *large.Runner
+	holds    large.Holds
 	led      int64 // monotonic nanoseconds; when this node last knew a leader. Only Tidy uses it
 }
 

@@ -54,6 +54,7 @@ type Session struct {
 	window window
 	idle   idleHope
 	unsent unsent
+	large  largeState
 
 	proto         resp.Protocol
 	db            uint32
@@ -171,7 +172,7 @@ func (s *Session) stuck() bool {
 
 // resume goes on parsing, if the session has nothing to wait for any more.
 func (s *Session) resume() {
-	if s.parked && s.pendingReads == 0 && s.window.open(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.holds(s) {
+	if s.parked && s.pendingReads == 0 && !s.large.waits(s.pendingWrites) && s.window.open(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.holds(s) {
 		s.parked = false
 	}
 	if s.stuck() || len(s.in) == s.head {
@@ -204,7 +205,7 @@ func (s *Session) parse(b []byte) int {
 		if n == 0 {
 			break
 		}
-		if s.loop.parsed = n; len(args) > 0 && !s.dispatch(args) {
+		if s.loop.parsed, s.large.last = n, done+n == len(b); len(args) > 0 && !s.dispatch(args) {
 			break // parked before this command; it is parsed again
 		}
 		if s.cache != nil && len(args) > 0 {

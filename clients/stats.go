@@ -77,6 +77,7 @@ type Counts struct {
 	Connected, Blocked, Paused, Tracking int   // clients
 	Channels, Patterns, ShardChannels    int   // that have subscribers
 	Bytes                                int64 // memory of all clients
+	LargeBeside, LargeInApply            int64 // large requests so far
 
 	// These take longer, so they are computed on demand.
 	Buffers func() (input, output int64)       // bytes in the largest buffers
@@ -89,6 +90,7 @@ func (svc *Service) Count() Counts {
 	return Counts{
 		Connected: svc.clients.len(), Blocked: int(svc.waiters.blocked.Load()), Paused: svc.pause.waiting(), Tracking: int(svc.hub.caches.Len()),
 		Channels: svc.hub.len(byChannel), Patterns: svc.hub.len(byPattern), ShardChannels: svc.hub.len(byShard), Bytes: svc.clientMemory.bytes(),
+		LargeBeside: svc.large.Beside.Load(), LargeInApply: svc.large.InApply.Load(),
 		Buffers: svc.clients.largestBuffers, Tracked: svc.hub.caches.Count, Classes: svc.clientMemory.text,
 	}
 }

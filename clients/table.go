@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -36,6 +37,7 @@ type entry struct {
 	sub   []*entry
 	stats *diagnostics.CommandStats
 	kind  uint64 // one bit, shared with few other commands: see window
+	large large.Kind
 
 	// A command may have several forms, which depend on its arguments; see form. The fields are nil if it does not have that form.
 	reading *entry // stores nothing, such as SORT without STORE: see command.Spec.Stores
@@ -71,7 +73,7 @@ func bind(families [][]command.Spec, declared [][]sessionCommand) (*command.Tabl
 }
 
 func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *entry {
-	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kind: kind}
+	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kind: kind, large: large.KindOf(spec)}
 	if r := spec.Reading(); r != nil {
 		e.reading = &entry{Spec: r, name: name, stats: e.stats, kind: kind}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -43,8 +44,12 @@ func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.Local
 
 // stageCommand adds a session's write.
 func (s *Session) stageCommand(e *entry, args [][]byte) {
+	if s.large.way == large.Beside {
+		s.stageBeside(sm.AppendCommand(make([]byte, 0, sm.RequestSize(args)), s.db, args), sm.LocalOp{Spec: e.Spec, Args: args})
+		return
+	}
 	l := s.loop
-	l.credit(s)
+	s.beginRequest()
 	l.stage.body = sm.AppendCommand(l.stage.body, s.db, s.asUser(e, args))
 	op := l.stageOp(sm.OpRequest, s.owner(), s.proto)
 	op.Spec = e.Spec

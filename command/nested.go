@@ -27,6 +27,7 @@ type Nested struct {
 	Table *Table
 	Tx    *keyspace.Tx   // nil if the script only reads
 	View  *keyspace.View // nil unless the script only reads
+	fork  *keyspace.Fork // of Tx or View; nil for the real keys
 
 	rests    bool  // View is pinned: others may use the store between two commands, and within long ones
 	readOnly bool  // the script may not write
@@ -53,7 +54,7 @@ func (n *Nested) forget() {
 	n.slot = 0
 	n.read.forget()
 	n.write, n.view = WriteCall{}, keyspace.View{}
-	n.work, n.witness, n.lastError = 0, nil, n.lastError[:0]
+	n.fork, n.work, n.witness, n.lastError = nil, 0, nil, n.lastError[:0]
 }
 
 // stepsOfArgument is how many steps each argument counts for, since it may name a key or an element.
@@ -105,6 +106,9 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 		for _, arg := range argv[2:] {
 			n.work += keyspace.Work(script.NumberSteps(arg))
 		}
+	}
+	if n.fork != nil {
+		spec.BeginOn(n.fork, argv)
 	}
 	if !spec.ReadsOnly(argv) {
 		return n.change(spec, argv, p)

@@ -31,7 +31,7 @@ type Scripting struct {
 	idle     [2][]*nested          // by engineKind
 	shelf    atomic.Pointer[shelf] // the libraries that were asked for last
 	anyQuiet atomic.Bool           // a compiled script or function has declared that it writes nothing
-	readers  map[*nested]bool      // running scripts that only read
+	readers  map[*nested]bool      // running scripts that only read, or run on a fork
 	judges   judges
 }
 
@@ -74,7 +74,7 @@ func (e *nested) pause() bool {
 	if e.rests {
 		e.View.Rest()
 	}
-	return !e.passed() && !e.killed.Load()
+	return !e.passed() && !e.killed.Load() && (e.fork == nil || !e.fork.Stopped())
 }
 
 // NewScripting returns a Scripting for the commands of a table.
@@ -181,9 +181,14 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 			r.Log = e.note
 		}
 	}
+	tried := e.fitToRequest(&r)
 	before := budget.Add(limits.Steps) // they stay spent if a command ends the script by a panic
 	v, err := s.start(e, &r)
 	budget.Settle(before, e.engine.Steps())
+	if tried && e.failsTrial(err) {
+		s.give(e)
+		return resp.None, keyspace.ErrTooSlow
+	}
 	if e.passed() {
 		s.give(e)
 		return resp.None, mvcc.ErrCompacted
@@ -199,9 +204,9 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 	return v, nil
 }
 
-// start runs the script. Kill can find it if it only reads.
+// start runs the script. Kill can find it if it only reads, or runs on a fork.
 func (s *Scripting) start(e *nested, r *script.Run) (resp.Value, error) {
-	if e.Tx == nil {
+	if e.Tx == nil || e.fork != nil {
 		s.reads(e, true)
 		defer s.reads(e, false)
 		r.Pause = e.pause
@@ -221,7 +226,7 @@ func (s *Scripting) reads(e *nested, begins bool) {
 	}
 }
 
-// kill ends running scripts, or functions, that only read. The others end only by their limits, as that happens on all nodes alike.
+// kill ends running scripts, or functions, that only read or run on a fork. The others end only by their limits, as that happens on all nodes alike.
 func (s *Scripting) kill(kind engineKind) (killed, others int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -53,7 +53,7 @@ func Scripts() []Spec {
 				Complexity: "O(N) with N being the number of scripts in cache", Arity: AtLeast(2), Flags: NoScript, Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"}, Write: scriptFlush}),
 			sub(Spec{Name: "KILL", Summary: "Kill the script currently in execution.", Since: "2.6.0", Complexity: "O(1)",
 				Arity: Exactly(2), Flags: NoScript | AllowBusy, Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
-				Differs: "It ends read-only scripts. One that may write ends by `script-steps-max`, on all nodes at the same place.", Read: scriptKill}),
+				Differs: "It also ends a script that has written, and nothing of that stays. It reaches the scripts that this node runs [beside the log](guarantees.md#large-commands); others end by `script-steps-max`.", Read: scriptKill}),
 			sub(Spec{Name: "DEBUG", Syntax: "YES | SYNC | NO", Summary: "Set the debug mode for executed scripts.", Since: "3.2.0", Complexity: "O(1)",
 				Arity: Exactly(3), Flags: NoScript, Differs: "There is no debugger.", Read: scriptDebug}),
 			sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Since: "5.0.0", Complexity: "O(1)",
@@ -149,7 +149,9 @@ func (c *WriteCall) runFlagged(r script.Run, flags script.Flags) (resp.Value, er
 	db := c.Tx.Database()
 	defer c.Tx.Select(db)
 	r.Seed = uint32(c.Tx.Rand())
-	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.Unheard, func(e *nested) { e.Tx, e.readOnly, e.short = c.Tx, flags&script.NoWrites != 0, short })
+	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.Unheard, func(e *nested) {
+		e.Tx, e.readOnly, e.short, e.argv = c.Tx, flags&script.NoWrites != 0, short, c.args
+	})
 }
 
 func evalRO(c *ReadCall) (resp.Value, error) {

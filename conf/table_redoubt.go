@@ -59,10 +59,12 @@ func redoubtDirectives() []Directive {
 			Summary: "Largest write, or whole MULTI block. A larger one is refused before it is proposed."},
 		{Name: "max-result-size", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "How much a command, or a whole MULTI block, may write, as [operations.md](operations.md#memory) counts it; 0 is a quarter of the memory of the member that has the least."},
+		{Name: "large-request-changes", Kind: Integer, Max: 10_000_000, Default: "20000", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "A command, script or MULTI block with more changes, or with 100 times as many steps, runs [beside the log](guarantees.md#large-commands), so that other clients do not wait for it; 0 is never."},
 		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its keys](operations.md#what-one-request-may-take); 0 follows the memory of the member that has the least."},
 		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "200000000", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Steps that one run of a script may take, of about 5 ns each. If it needs more, it ends with an error and its writes are undone. No other client is served while a script runs."},
+			Summary: "Steps that one run of a script may take, of about 5 ns each. If it needs more, it ends with an error and its writes are undone. The commands of a script that runs [beside the log](guarantees.md#large-commands) count an eighth."},
 		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "128mb", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Memory that one run of a script may hold."},
 	}

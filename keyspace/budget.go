@@ -34,6 +34,7 @@ var ErrTooSlow = errors.New("keyspace: request takes more steps than it may")
 type Budget struct {
 	spent, limit int64
 	before       int64 // steps that were spent before the present call of a script, which has its own limit for the sum
+	trial        int64 // see Tx.Try; 0 if the request is no trial. Collections add nothing to the limit of one
 
 	waiting []grant                // few requests come near their limit, so grants are added only then
 	granted map[mvcc.Revision]bool // sources that are part of limit
@@ -47,7 +48,7 @@ type grant struct {
 
 // Reset begins a request with that many steps.
 func (b *Budget) Reset(steps int64) {
-	b.spent, b.limit, b.before, b.waiting = 0, steps, 0, b.waiting[:0]
+	b.spent, b.limit, b.before, b.trial, b.waiting = 0, steps, 0, 0, b.waiting[:0]
 	if b.granted != nil {
 		b.granted = nil
 	}
@@ -96,7 +97,7 @@ func (b *Budget) use(c *mvcc.Collection) {
 }
 
 func (b *Budget) grant(source mvcc.Revision, n int, each int64) {
-	if b == nil || n < grantLeast {
+	if b == nil || n < grantLeast || b.trial > 0 {
 		return
 	}
 	if b.waiting = append(b.waiting, grant{source, int64(n) * each}); len(b.waiting) == grantsMax {

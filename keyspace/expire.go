@@ -74,7 +74,7 @@ func (s *Space) Due(now int64, max int) []DueKeys {
 
 func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 	var databases []mvcc.DatabaseBinding
-	for _, b := range s.Store.View().Databases() {
+	for _, b := range s.Store.View().Expiring() {
 		if q := due.queues[b.Keyspace]; q != nil {
 			if next, ok := q.Next(); ok && next <= now {
 				databases = append(databases, b)
@@ -86,7 +86,7 @@ func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 		share := (max + len(databases) - i - 1) / (len(databases) - i)
 		d := DueKeys{DB: b.Database}
 		due.queues[b.Keyspace].Due(now, func(_ int64, ref mvcc.Ref) bool {
-			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && s.slots.ServesKey(it.Key) {
+			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && (b.Keyspace == mvcc.DraftSpace || s.slots.ServesKey(it.Key)) {
 				d.Keys = append(d.Keys, append([]byte(nil), it.Key...))
 			}
 			return len(d.Keys) < share

@@ -71,6 +71,9 @@ func newFieldDeadlines() fieldDeadlines {
 
 // follow updates a key's entry from the store.
 func (d *fieldDeadlines) follow(store *mvcc.Store, ks mvcc.Keyspace, ref mvcc.Ref) {
+	if ks == mvcc.DraftSpace {
+		return
+	}
 	refs := d.at[ks]
 	is, was := store.FirstDeadline(ref), refs[ref]
 	if is == was {

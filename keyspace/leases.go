@@ -110,7 +110,12 @@ func (tx *Tx) Detach(key []byte) bool {
 func (tx *Tx) LeaseKeys(id uint64) []LeaseKey { return tx.space.attached(id) }
 
 // HasLease reports whether the lease exists.
-func (tx *Tx) HasLease(id uint64) bool { return tx.space.Leases.Lookup(id) != nil }
+func (tx *Tx) HasLease(id uint64) bool {
+	if tx.space.fork != nil {
+		panic(mvcc.ErrNoFork)
+	}
+	return tx.space.Leases.Lookup(id) != nil
+}
 
 // putLease writes the lease to the table and to its row. The caller notes how to undo the change of the table.
 func (tx *Tx) putLease(id uint64, ttl, deadline int64) {

@@ -239,6 +239,7 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 	} else {
 		l.searched().Ascend(0, collect)
 	}
+	l.Reserve(len(found))
 	for _, e := range found {
 		l.remove(e)
 	}

@@ -50,6 +50,10 @@ const (
 
 	// SemanticsOfTxn has TXN and the writes of etcd's clients. A key that gets a value of another type begins a generation.
 	SemanticsOfTxn
+
+	// SemanticsOfDrafts lets large requests run beside the log: see package large.
+	SemanticsOfDrafts
+
 	semanticsEnd
 )
 

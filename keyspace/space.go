@@ -74,6 +74,8 @@ type Space struct {
 	ahead   mvcc.Prefetcher
 	scratch []byte        // buffer for building values before they are stored
 	pending PendingEditor // the editor of all requests: one is applied at a time
+
+	fork *Fork // nil for the real keys
 }
 
 // Open rebuilds the deadlines from the store, with one walk over the keys. The newest semantics are in force until PutInForce is called.
@@ -160,7 +162,7 @@ func (s *Space) unhang(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
 // frees them.
 func (s *Space) dropUnbound() {
 	bound := map[mvcc.Keyspace]bool{}
-	for _, b := range s.Store.View().Databases() {
+	for _, b := range s.Store.View().Expiring() {
 		bound[b.Keyspace] = true
 	}
 	for ks := range s.due.queues {

@@ -242,7 +242,7 @@ func (s *Stream) Delete(ids []StreamID) (removed int) {
 func (s *Stream) noteRemoved(h *streamHead, n int) {
 	if n > 0 {
 		h.removed += uint64(n)
-		h.at = s.tx.mv.Revision()
+		h.at = s.tx.stamp()
 		s.putHead(h)
 	}
 }

@@ -48,7 +48,7 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 		s.Add(StreamID(e.ID), e.Pairs)
 	}
 	s.putHead(&streamHead{
-		last: StreamID(d.Last), deleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)), at: s.tx.mv.Revision(),
+		last: StreamID(d.Last), deleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)), at: s.tx.stamp(),
 	})
 	for i := range d.Groups {
 		g := &d.Groups[i]

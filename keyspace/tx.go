@@ -35,11 +35,12 @@ type Tx struct {
 
 // Mark is a place in a Tx to which Rollback can return.
 type Mark struct {
-	mv      mvcc.Mark
-	changes int
-	undo    int
-	news    int
-	micros  int64
+	mv       mvcc.Mark
+	changes  int
+	undo     int
+	news     int
+	micros   int64
+	progress int // of a fork
 }
 
 // Begin starts the next request of a batch. now is log time in milliseconds, and seed belongs to the request. The Tx is used again after
@@ -112,8 +113,10 @@ func (tx *Tx) find(it *mvcc.Item, ks mvcc.Keyspace, key []byte) bool {
 
 // end deletes a key past its deadline.
 func (tx *Tx) end(ks mvcc.Keyspace, key []byte) {
+	if tx.mv.Delete(ks, key); ks == mvcc.DraftSpace {
+		return
+	}
 	tx.space.Expired++
-	tx.mv.Delete(ks, key)
 	tx.notifyOf(ks, ClassExpired, "expired", key)
 }
 
@@ -177,6 +180,9 @@ func (tx *Tx) Mark() (m Mark) {
 // MarkIn is Mark without a copy, for callers that make a mark for each command.
 func (tx *Tx) MarkIn(m *Mark) {
 	tx.mv.MarkIn(&m.mv)
+	if f := tx.space.fork; f != nil {
+		m.progress = f.Progress()
+	}
 	m.changes, m.undo, m.news, m.micros = len(tx.mv.Changes()), len(tx.undo), len(tx.space.news.list), tx.space.micros
 }
 
@@ -193,6 +199,10 @@ func (tx *Tx) Rollback(m Mark) {
 	tx.undo = tx.undo[:m.undo]
 	tx.space.micros = m.micros
 	tx.space.news.takeBack(m.news)
+	if f := tx.space.fork; f != nil {
+		f.Rollback(m.progress)
+		return
+	}
 	tx.mv.Rollback(m.mv)
 	for i := range changes[m.changes:] {
 		tx.space.followFields(&changes[m.changes+i])
@@ -202,6 +212,9 @@ func (tx *Tx) Rollback(m Mark) {
 
 // track updates the deadlines and attachments of Space for the changes made so far.
 func (tx *Tx) track() {
+	if tx.space.fork != nil {
+		return
+	}
 	changes := tx.mv.Changes()
 	for ; tx.tracked < len(changes); tx.tracked++ {
 		tx.space.track(&changes[tx.tracked])

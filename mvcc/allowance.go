@@ -12,13 +12,34 @@ const changeCost = 1024
 
 // Allowance bounds what one request makes, in bytes. It counts lengths and numbers of changes, which are the same on every replica, and not
 // the memory in use.
-type Allowance struct{ left int64 }
+type Allowance struct {
+	left   int64
+	beyond int64 // by how much Try has lowered left
+}
 
 // Allow returns an allowance of that many bytes.
-func Allow(bytes int64) Allowance { return Allowance{bytes} }
+func Allow(bytes int64) Allowance { return Allowance{left: bytes} }
 
-// Left returns how many bytes remain.
-func (a *Allowance) Left() int64 { return max(a.left, 0) }
+// Try lowers the allowance to about that many changes of small elements.
+func (a *Allowance) Try(changes int64) {
+	if most := changes * (changeCost + bytesOfWeight); most < a.left {
+		a.left, a.beyond = most, a.left-most
+	}
+}
+
+// Failed reports whether more was taken than Try allowed.
+func (a *Allowance) Failed() bool { return a.beyond > 0 && a.left < 0 }
+
+// expect ends a trial early if that many changes will be too many.
+func (a *Allowance) expect(changes int) {
+	if a.beyond > 0 && int64(changes)*changeCost > a.left {
+		a.left = -1
+		panic(ErrAllowance)
+	}
+}
+
+// Left returns how many bytes remain, as if there were no trial.
+func (a *Allowance) Left() int64 { return max(a.left+a.beyond, 0) }
 
 // Take counts n bytes, or panics with ErrAllowance if they are too many. A nil Allowance has no bound.
 func (a *Allowance) Take(n int) {

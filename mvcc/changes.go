@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -71,6 +72,10 @@ type ChangeReader struct {
 	keys  []byte
 	prior record // the record before the next one, if both are of the same revision
 
+	last      Revision   // of the last record
+	adoptions []adoption // of its main revision: see drafts.go
+	shown     bool       // the present Read has passed a change to its function
+
 	binding   Keyspace // the keyspace that databaseOf looked up last,
 	database  uint32   // and its database at that time
 	isBinding bool
@@ -109,14 +114,22 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error)
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
 	c.rows, c.bytes, c.prior, c.isBinding = c.rows[:0], c.bytes[:0], record{}, false
+	c.adoptions, c.shown = nil, false
 	seen, used, at := 0, 0, from
 	err = rows.each(func(rev Revision, b []byte) error {
 		if rev.Main < from {
 			return nil
 		}
 		if rev.Main != at {
-			if seen >= n || used >= size {
-				return errEnough
+			adopted, err := c.handAdopted(db, after, fn)
+			if err != nil {
+				return err
+			}
+			if seen += adopted; seen >= n || used >= size {
+				if err := c.hand(db, fn); err != nil || c.shown { // callers take a read without changes for the end of the log
+					return cmp.Or(err, errEnough)
+				}
+				seen, used = 0, 0
 			}
 			at, c.prior = rev.Main, record{}
 		}
@@ -134,6 +147,7 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error)
 	})
 	if err == nil {
 		at = last
+		_, err = c.handAdopted(db, after, fn)
 	} else if errors.Is(err, errEnough) {
 		err = nil
 	}
@@ -171,13 +185,15 @@ func (s *Store) lastOf(db pebble.Reader, main uint64) (sub uint32, err error) {
 	if err != nil {
 		return 0, err
 	}
-	err = rows.each(func(rev Revision, _ []byte) error {
-		if rev.Main == main {
-			sub = rev.Sub
+	var adopted adoptedCounter
+	err = rows.each(func(rev Revision, b []byte) error {
+		if rev.Main != main {
+			return nil
 		}
-		return nil
+		sub = rev.Sub
+		return adopted.add(s, rev, b)
 	})
-	return sub, errors.Join(err, rows.close())
+	return sub + adopted.elements, errors.Join(err, rows.close())
 }
 
 // recordRowsFrom returns the rows with the records of the main revisions from..last. The first row may begin with earlier records.
@@ -233,7 +249,10 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 		return false, fmt.Errorf("record %v: %w", rev, err)
 	}
 	prior := c.prior
-	c.prior = r
+	c.prior, c.last = r, rev
+	if prior.leavesDrafts() {
+		c.adoptions = append(c.adoptions, adoption{r.keyspace, bytes.Clone(r.key)})
+	}
 	if rev.Compare(after) <= 0 || r.ofSide() && c.copies == nil {
 		return false, nil
 	}
@@ -241,8 +260,8 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	switch r.kind {
 	case kindPut:
 		l.Kind = ChangePut
-		l.Made = r.collection == rev
-		if prior.kind == kindTombstone && prior.flags&flagMoved != 0 {
+		l.Made = r.collection == rev || prior.leavesDrafts()
+		if !prior.leavesDrafts() && prior.kind == kindTombstone && prior.flags&flagMoved != 0 {
 			l.From, l.fromSpace = prior.key, prior.keyspace
 		}
 	case kindTombstone:
@@ -283,9 +302,13 @@ func (c *ChangeReader) hand(db pebble.Reader, fn func(*Logged) error) error {
 	}
 	for i := range c.rows {
 		l := &c.rows[i]
+		if l.Database == DraftDatabase {
+			continue
+		}
 		if err := c.load(db, l); err != nil {
 			return err
 		}
+		c.shown = true
 		if err := fn(l); err != nil {
 			return err
 		}

@@ -53,6 +53,7 @@ const (
 	collBase              // the row of base is a deletion, and stays until a newer change becomes base
 	collCold              // values of elements may be on disk only
 	collCut               // elements were cut off
+	collLent              // on a fork: its elements are still those of the real store
 )
 
 func (h *heap) collection(handle uint32) *collection {

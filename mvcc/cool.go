@@ -184,6 +184,9 @@ func (tx *Tx) LoadElement(e *Element) ([]byte, error) {
 	if e.Cold == 0 {
 		return e.Value, nil
 	}
+	if f := tx.s.fork; f != nil {
+		return f.load(e), nil
+	}
 	return tx.s.loadElement(tx.s.db, e)
 }
 

@@ -42,6 +42,10 @@ func (tx *Tx) Cut(it *Item, last bool, n int) {
 		panic(fmt.Sprintf("mvcc: a cut of %d elements of key %q at %v, which has %d", n, it.Key, tx.Revision(), count))
 	}
 	tx.takes(1, len(e.Name))
+	if f := tx.s.fork; f != nil {
+		f.cut(it.coll, k, last, n)
+		return
+	}
 	tx.b.needFormat(cutFormat)
 	e.Name = tx.keep(e.Name)
 	tx.note(undoCut, it.coll).element = len(tx.cuts)

@@ -108,6 +108,9 @@ func (v View) PastCollection(it Item) (Collection, error) {
 		panic(fmt.Sprintf("mvcc: key %q of type %d has no elements", it.Key, it.Type))
 	}
 	k := v.s.collection(it.coll)
+	if k.flags&collLent != 0 {
+		return v.s.fork.colls[it.coll].lent, nil
+	}
 	if k.modMain <= v.main {
 		return v.s.open(v.s.forest, k, k.root, k.scores), nil
 	}

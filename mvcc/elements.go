@@ -62,6 +62,10 @@ func (tx *Tx) PutElement(ref Ref, e Element) (added bool) {
 
 // recordElement writes the record of an element that is put, and gives the element the record's revision.
 func (tx *Tx) recordElement(handle uint32, k *collection, e *Element, u *elementUndo) {
+	if f := tx.s.fork; f != nil {
+		f.record(handle, k, EditPut, u.side, e)
+		return
+	}
 	rev := tx.Revision()
 	u.is = true
 	k.changes++
@@ -90,6 +94,10 @@ func (tx *Tx) DeleteElement(ref Ref, e Element) bool {
 
 // recordElementGone writes the record of an element that is removed.
 func (tx *Tx) recordElementGone(handle uint32, k *collection, u *elementUndo) {
+	if f := tx.s.fork; f != nil {
+		f.record(handle, k, EditRemove, u.side, &Element{Major: u.major, Name: u.name})
+		return
+	}
 	rev := tx.Revision()
 	k.changes++
 	tx.s.endElement(handle, k, &u.old, rev, true)
@@ -104,7 +112,7 @@ func (tx *Tx) collection(ref Ref) (*cell, uint32, *collection) {
 	if c == nil || !c.collection() {
 		panic(fmt.Sprintf("mvcc: handle %d at %v is no live collection", ref, tx.Revision()))
 	}
-	return c, c.handle(), tx.s.collection(c.handle())
+	return c, c.handle(), tx.s.elementsOf(c.handle())
 }
 
 // noteElement notes the element as it is before the change, if it exists, and gives e a name that stays valid.
@@ -131,6 +139,10 @@ func (tx *Tx) keep(b []byte) []byte {
 
 // changed adds the change of an element that was recorded just now.
 func (tx *Tx) changed(kind ChangeKind, ref Ref, c *cell, u *elementUndo) {
+	if f := tx.s.fork; f != nil {
+		f.changed()
+		return
+	}
 	n := tx.change(kind, Keyspace(c.keyspace))
 	n.Ref, n.Key, n.Existed = ref, tx.s.key(c), true
 	c.attrInto(&n.Old)

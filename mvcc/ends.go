@@ -13,19 +13,26 @@ func (x *index) seek(sp *space, key []byte) uint32 {
 		}
 	}
 	ref := sp.table.find(&x.heap, x.hash.name(key), key)
-	if ref != 0 {
-		x.near = ref
+	if ref == 0 {
+		return x.missed(sp, key)
 	}
+	x.near = ref
 	return ref
 }
 
 // Count returns the current number of elements of an item whose type has elements.
-func (tx *Tx) Count(it *Item) int { return tx.s.forest.Len(tx.s.collection(it.coll).root) }
+func (tx *Tx) Count(it *Item) int {
+	k := tx.s.collection(it.coll)
+	if k.flags&collLent != 0 {
+		return tx.s.fork.colls[it.coll].lent.Len()
+	}
+	return tx.s.forest.Len(k.root)
+}
 
 // End returns the first element of an item, or the last one if last is true; false if there is none. It is valid until the next change of the
 // collection.
 func (tx *Tx) End(it *Item, last bool) (Element, bool) {
-	return tx.s.forest.End(tx.s.collection(it.coll).root, last)
+	return tx.s.forest.End(tx.s.elementsOf(it.coll).root, last)
 }
 
 // Push is PutElement for an element of a list or stream in front of all others, or behind them if last is true.
@@ -109,5 +116,5 @@ func (tx *Tx) ofItem(it *Item, t Type) (*cell, *collection) {
 	if it.Type != t || !c.collection() || c.handle() != it.coll {
 		panic(fmt.Sprintf("mvcc: key %q at %v is no live collection of type %d", it.Key, tx.Revision(), t))
 	}
-	return c, tx.s.collection(it.coll)
+	return c, tx.s.elementsOf(it.coll)
 }

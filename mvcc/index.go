@@ -17,6 +17,7 @@ type index struct {
 	bound map[uint32][]binding // by database, ascending; a database that was never bound has its original keyspace
 	made  uint32               // keyspaces made by flushes
 	fresh *names               // while a new store is filled; else nil
+	fork  *Fork                // nil for a real store
 
 	pasts        queue[uint32]    // every past, in the order of to
 	tombs        queue[tombstone] // every tombstone whose row is on disk, in order
@@ -112,6 +113,8 @@ func (x *index) find(ks Keyspace, key []byte) (uint32, *cell) {
 	if sp := x.spaces[ks]; sp != nil {
 		if ref := sp.table.find(&x.heap, x.hash.name(key), key); ref != 0 {
 			return ref, x.cell(ref)
+		} else if ref = x.missed(sp, key); ref != 0 {
+			return ref, x.cell(ref)
 		}
 	}
 	return 0, nil
@@ -119,6 +122,9 @@ func (x *index) find(ks Keyspace, key []byte) (uint32, *cell) {
 
 // end supersedes the cell's version.
 func (x *index) end(ref uint32, c *cell, to Revision, ownsRow bool) {
+	if x.fork != nil {
+		return
+	}
 	if ownsRow && c.collection() {
 		x.endCollection(c.handle(), to)
 	}
@@ -162,6 +168,9 @@ func (x *index) keyspace(db uint32, main uint64) Keyspace {
 		if list[i].from.Main <= main {
 			return list[i].ks
 		}
+	}
+	if x.fork != nil {
+		x.use(original(db)) // look-ups need it in order to miss
 	}
 	return original(db)
 }

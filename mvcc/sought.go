@@ -31,11 +31,11 @@ func (tx *Tx) seekElement(handle uint32, k *collection, major uint64, name []byt
 // Find returns the present element of that name in a Hash, Set or ZSet, or nil if there is none. It is valid until the next call of Find,
 // and until the collection changes.
 func (tx *Tx) Find(it *Item, name []byte) *Element {
-	if at := tx.seekElement(it.coll, tx.s.collection(it.coll), 0, name); at.had {
+	if at := tx.seekElement(it.coll, tx.s.elementsOf(it.coll), 0, name); at.had {
 		return &at.place.Entry
 	}
 	return nil
 }
 
 // Volatile returns how many elements of an item have a deadline at present.
-func (tx *Tx) Volatile(it *Item) int { return int(tx.s.collection(it.coll).volatile) }
+func (tx *Tx) Volatile(it *Item) int { return int(tx.s.elementsOf(it.coll).volatile) }

@@ -5,7 +5,7 @@ package mvcc
 // start.
 func (s *Store) Timed(fn func(ks Keyspace, ref Ref, a Attr)) {
 	bound := map[uint32]bool{}
-	for _, db := range s.View().Databases() {
+	for _, db := range s.View().Expiring() {
 		bound[uint32(db.Keyspace)] = true
 	}
 	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {

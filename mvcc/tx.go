@@ -26,6 +26,7 @@ type Tx struct {
 	sought   sought
 
 	allowance *Allowance // of the running command; nil if there is none
+	version   uint64     // that the next put gives its key; 0 is the next one. See Write
 }
 
 // Mark is a place in a transaction to which Rollback can return.

@@ -85,7 +85,12 @@ func roomFor[T any](list []T, n int) []T {
 
 // Reserve makes room for n changes of elements, or for as many as the allowance permits. It saves time if the number is known beforehand.
 func (tx *Tx) Reserve(n int) {
+	if f := tx.s.fork; f != nil {
+		f.o.Changes = max(f.o.Changes, n)
+		return
+	}
 	if tx.allowance != nil {
+		tx.allowance.expect(n)
 		n = int(min(int64(n), tx.allowance.Left()/changeCost))
 	}
 	tx.changes, tx.undo, tx.rows, tx.elements = roomFor(tx.changes, n), roomFor(tx.undo, n), roomFor(tx.rows, n), roomFor(tx.elements, n)

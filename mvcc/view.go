@@ -57,7 +57,7 @@ func (v View) Databases() []DatabaseBinding {
 		out = append(out, DatabaseBinding{db, v.Keyspace(db)})
 	}
 	for ks := range v.s.spaces {
-		if db := uint32(ks - 1); ks < madeFirst && len(v.s.bound[db]) == 0 {
+		if db := uint32(ks - 1); ks < DraftSpace && len(v.s.bound[db]) == 0 {
 			out = append(out, DatabaseBinding{db, ks})
 		}
 	}
@@ -103,7 +103,9 @@ func (v View) Lookup(ks Keyspace, key []byte) (Item, bool) {
 	}
 	ref := sp.table.find(&v.s.heap, v.s.hash.name(key), key)
 	if ref == 0 {
-		return Item{}, false
+		if ref = v.s.missed(sp, key); ref == 0 {
+			return Item{}, false
+		}
 	}
 	return v.see(ref)
 }

@@ -47,6 +47,9 @@ func (tx *Tx) addRow(rev Revision, from int) {
 
 // writePut notes the row of the cell's present version. It writes the record now, since the cell may change again before Commit.
 func (tx *Tx) writePut(c *cell, rev Revision) {
+	if tx.version != 0 {
+		tx.setVersion(c)
+	}
 	from := tx.beginRow(rev)
 	tx.buf = tx.s.appendPut(tx.buf, c)
 	tx.addRow(rev, from)

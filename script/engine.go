@@ -58,6 +58,7 @@ type Run struct {
 	Keys, Args [][]byte
 	Commands   Commands
 	Limits     lua.Limits
+	Discount   uint8                        // the steps of commands are halved so many times
 	Seed       uint32                       // seed of math.random
 	Pause      func() bool                  // called every millisecond or so, between commands; returns false to end the script; may be nil
 	Log        func(level int, text string) // for redis.log; nil discards the text

@@ -116,7 +116,7 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 		fail("ERR Lua redis lib command arguments must be strings or integers")
 		return
 	}
-	c.Charge(stepsCommand + size/bytesOfCommandsStep)
+	c.Charge(stepsCommand>>e.run.Discount + size/bytesOfCommandsStep)
 	reply := e.commands.Call(e.argv, e.proto)
 	if e.strict && reply.Longer(buffersKeepMax) {
 		e.roomForReply(c, reply)
@@ -126,7 +126,7 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 		c.Charge(e.commands.Work())
 		raise(c, string(e.reply[1:len(e.reply)-2]))
 	}
-	c.Charge(e.commands.Work() + len(e.reply)/bytesOfCommandsStep)
+	c.Charge(e.commands.Work()>>e.run.Discount + len(e.reply)/bytesOfCommandsStep)
 	c.HoldAll()
 	c.Return(e.fromReply(c))
 	if len(e.reply) > buffersKeepMax {

@@ -163,6 +163,8 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("total_error_replies", st.ErrorReplies.Load())
 	w.field("total_reads_processed", st.Reads.Load()-st.ReadsBefore.Load())
 	m := srv.machine.Stats()
+	w.field("large_requests_beside_log", n.LargeBeside)
+	w.field("large_requests_in_apply", n.LargeInApply)
 	w.field("entries_applied", m.Entries)
 	w.field("batches_applied", m.Batches)
 	w.field("requests_applied", m.Requests)

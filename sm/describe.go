@@ -82,6 +82,11 @@ func (s *summary) request() {
 	if client != nil {
 		s.client = string(client)
 	}
+	if kind == requestTrial {
+		s.d.number()
+		s.d.number()
+		kind = s.d.byte()
+	}
 	ops := 0
 	switch kind {
 	case requestCommand:
@@ -94,6 +99,8 @@ func (s *summary) request() {
 		ops = s.d.count(opSizeMin)
 	case requestFollowed:
 		_, _, _, _, ops = s.d.followedHead()
+	case requestHold, requestPart, requestResult, requestGiveUp:
+		s.add("a step of a large request", s.d.skipStep(kind))
 	default:
 		s.d.fail()
 	}

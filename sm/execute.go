@@ -56,6 +56,7 @@ type execution struct {
 	view  keyspace.View
 	row   []byte
 	gap   *LocalOp // the last command of the MULTI block, if it is a read that was put off
+	edits []mvcc.Edit
 
 	client []byte // name of the client of the present request; nil if it is not known
 	node   string // name of the node that proposed the batch
@@ -235,7 +236,10 @@ func (x *execution) request(i int) error {
 	if changed && tx.Since(keyspace.SemanticsOfOrigins) {
 		x.space.NoteOrigin(rev, x.m.state.logTime, x.origin(), x.node)
 	}
-	if changed && x.m.o.OnCommit != nil {
+	if changed && (x.kind == requestResult || changes[0].Keyspace == mvcc.DraftSpace) {
+		changes = x.m.withoutDrafts(changes)
+	}
+	if len(changes) > 0 && x.m.o.OnCommit != nil {
 		x.m.o.OnCommit(changes, op)
 	}
 	if op != nil {
@@ -270,6 +274,8 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 		return x.multi(tx, op)
 	case kind == requestFollowed:
 		return x.followed(tx, op)
+	case requestTrial <= kind && kind <= requestGiveUp:
+		return x.large(tx, op)
 	}
 	return fmt.Errorf("sm: request of kind %d, which is unknown: %w", kind, ErrNewer)
 }
@@ -314,9 +320,12 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		return refusal, nil
 	}
 	if t := tx.Slots(); t != nil {
-		if refusal := x.misplaced(t, spec); !refusal.IsNone() {
+		if refusal := x.misplaced(t, tx.Database(), spec); !refusal.IsNone() {
 			return refusal, nil
 		}
+	}
+	if x.m.forked {
+		spec.BeginOn(tx.Fork(), x.args)
 	}
 	proto := resp.RESP2
 	x.write.Audience, x.write.Unheard = nil, op == nil

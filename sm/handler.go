@@ -49,6 +49,7 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 	}
 	v, fault = spec.Write(c)
 	if fault != nil {
+		m.killed = m.killed || command.Killed(fault)
 		tx.Rollback(mark)
 	}
 	if fault != nil && fault != command.ErrBlocked {
@@ -131,6 +132,9 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 
 // survive reports a panic of a handler. It panics again if the handler was not the cause.
 func (m *Machine) survive(spec *command.Spec, reason any) {
+	if m.forked {
+		panic(reason)
+	}
 	if disk, ok := reason.(*keyspace.DiskError); ok {
 		panic(disk)
 	}

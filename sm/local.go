@@ -56,6 +56,7 @@ type LocalOp struct {
 	Raw   []byte     // OpReply: the encoded reply; see Copy
 	Slots [][]byte   // OpRequest of a MULTI: the encoded replies of its slots, in order
 	Long  *LongReply // set by the Machine: the beginning of a long reply to a MULTI; Out has its end. Nil: Out has all of it
+	Large *Large     // OpRequest: nil unless the request is large
 
 	End   int                // set by the Machine: where this op's reply ends in Out
 	Rev   uint64             // set by the Machine: the main revision the request took, 0 for none

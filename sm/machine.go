@@ -73,6 +73,10 @@ type Options struct {
 	Cached func(op *LocalOp, before []mvcc.Change, spec *command.Spec, args [][]byte)
 	// Rights returns the rights with which the reads of an op run; nil allows everything.
 	Rights func(op *LocalOp) *acl.Rights
+	// Drafted gets the number of changes of drafts, which OnCommit leaves out.
+	Drafted func(changes int)
+	// Held is told that a job of any node works on more keys, or still works, or has ended. It must copy what it keeps.
+	Held func(job uint64, keys []mvcc.Seen, held bool)
 
 	// Blocked is called for a command that has to wait, at its place in the log and with the store's lock held. So OnCommit is called later for
 	// everything that is committed behind it.
@@ -151,6 +155,9 @@ type Machine struct {
 	follow Followed
 	moved  bool // follow has changed since the last commit
 	x      execution
+
+	forked bool // it runs one request on a fork, and has no state: see fork.go
+	killed bool // a script of that request was killed
 }
 
 type batchID struct{ node, incarnation, number uint64 }

@@ -20,7 +20,7 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 		if x.d.bad {
 			return errDamaged
 		}
-		holds = holds && tx.Holds(&g)
+		holds = holds && (x.m.forked || tx.Holds(&g)) // a fork leaves the guards to its result
 	}
 	ops := x.d.count(opSizeMin)
 	if x.d.bad {
@@ -84,7 +84,7 @@ func (x *execution) queued(tx *keyspace.Tx, op *LocalOp, run bool) error {
 	if x.d.bad {
 		return errDamaged
 	}
-	if !run {
+	if !run || tx.TooLarge() {
 		return nil
 	}
 	tx.Select(db)

@@ -13,6 +13,10 @@ func (d *decoder) begins() bool {
 	switch kind, _ := d.kind(); kind {
 	case requestCommand:
 		return true
+	case requestTrial:
+		d.uvarint()
+		d.uvarint()
+		return d.byte() == requestCommand
 	case requestFollowed:
 		_, _, _, _, ops := d.followedHead()
 		return ops == 1 && d.byte() == opCommand

@@ -33,7 +33,7 @@ const (
 	opSizeMin      = 1
 
 	// databaseMax is the highest database number an entry may name; mvcc has no more.
-	databaseMax = 1<<31 - 3
+	databaseMax = 1<<31 - 2
 )
 
 // Guard is a condition of a MULTI block: see keyspace.Guard.

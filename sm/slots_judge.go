@@ -13,9 +13,9 @@ import (
 // runs, with the store's lock held. Only this second judgement keeps two shards from serving one slot.
 
 // misplaced returns the reply to a command that this shard may not apply, or none.
-func (x *execution) misplaced(t *slot.Table, spec *command.Spec) resp.Value {
+func (x *execution) misplaced(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
 	if spec.Flags&(command.Internal|command.Undoable) == command.Internal { // expiry and eviction name keys of any slots
-		if slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool { return !t.ServesKey(x.args[i]) }) {
+		if db != mvcc.DraftDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool { return !t.ServesKey(x.args[i]) }) {
 			return command.ErrorReply(command.ErrMoving)
 		}
 		return resp.None

@@ -29,7 +29,10 @@ const (
 
 // eachTypedSeed is eachSeed with a log of random commands. REDOUBT_SIM_SEEDS makes for a longer search.
 func eachTypedSeed(t *testing.T, law func(t *testing.T, rng *rand.Rand, log []request)) {
-	seeds := typedSeeds
+	someTypedSeeds(t, typedSeeds, law)
+}
+
+func someTypedSeeds(t *testing.T, seeds int, law func(t *testing.T, rng *rand.Rand, log []request)) {
 	if testing.Short() {
 		seeds = 2
 	}

@@ -59,6 +59,7 @@ var mayImport = map[string]string{
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards": "commit members sm command keyspace mvcc conf resp resp/words internal/client",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
+	"large":  "commit sm command keyspace mvcc conf resp",
 
 	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"members/alarm":    "",
@@ -69,7 +70,7 @@ var mayImport = map[string]string{
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
-	"clients": `shards shards/slot commit watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+	"clients": `shards shards/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/diagnostics internal/glob internal/pool`,
 
 	"clients/accounts":            "command keyspace acl conf",

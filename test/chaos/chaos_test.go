@@ -26,6 +26,7 @@ var (
 	only      = flag.String("only", "", "faults whose names contain one of these, separated by commas")
 	work      = flag.String("work", "", "workloads whose names contain one of these, separated by commas")
 	program   = flag.String("binary", "", "server to run; built by default")
+	few       = flag.String("large", "", "large-request-changes of the servers; 3 lets many requests run beside the log")
 	folder    = flag.String("folder", "", "in which a folder is made for data, logs, and histories, which stays when something is wrong")
 )
 
@@ -244,7 +245,11 @@ func clip(text string) string {
 func (tr *trial) form() {
 	tr.Helper()
 	tr.makeFolder()
-	rig, err := cluster.NewRig(tr.dir, *program, "--write-timeout", "5000", "--protected-mode", "no", "--history-max-age", "60s")
+	options := []string{"--write-timeout", "5000", "--protected-mode", "no", "--history-max-age", "60s"}
+	if *few != "" {
+		options = append(options, "--large-request-changes", *few)
+	}
+	rig, err := cluster.NewRig(tr.dir, *program, options...)
 	if err != nil {
 		tr.Fatal(err)
 	}

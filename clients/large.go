@@ -1,0 +1,211 @@
+package clients
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/large"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file leads a session's large writes to package large. A write that may be undone and repeated must be the session's only command in
+// flight, or later ones would overtake it. That costs nothing if the client waits for the reply anyway. A pipeline is interrupted only for a write
+// that is likely to be large.
+
+const (
+	// doubtTime is for how long a session's pipelines are not interrupted again after that was done for a write that proved small.
+	doubtTime = time.Second
+	// pausePoll is how often a job that is ready looks whether CLIENT PAUSE has ended.
+	pausePoll = 10 * time.Millisecond
+	// argsShownMax is how many arguments of a large command are kept for the slow log.
+	argsShownMax = 32
+)
+
+// largeState is a session's part in large writes.
+type largeState struct {
+	way    large.Way // of the command that is being dispatched
+	steps  int       // of its trial
+	last   bool      // the client has sent nothing behind that command
+	alone  bool      // the session stays parked until no write is pending
+	held   bool      // it stays parked until another session's job ends
+	passes bool      // it has waited for one job, and does not wait for the next
+	doubts int64     // monotonic nanoseconds: see doubtTime
+	job    *largeJob
+}
+
+// waits reports whether a parked session has to stay so.
+func (st *largeState) waits(pendingWrites int) bool {
+	st.alone = st.alone && pendingWrites > 0
+	return st.alone || st.held
+}
+
+// waitsForLarge chooses the way of a command, and reports whether it has to wait first.
+func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
+	st, few := &s.large, s.svc.limits.Load().Few
+	st.way = 0
+	var ops []queued
+	switch {
+	case s.multi == nil && e.Write != nil && (e.large != 0 || len(args) > few || s.svc.holds.Any()):
+		ops = []queued{{e, args}}
+	case s.multi != nil && e.name == "exec":
+		ops = s.multi.ops
+	default:
+		return false
+	}
+	if !s.authenticated {
+		return false
+	}
+	if st.held = !st.passes && s.svc.holds.Any() && slices.ContainsFunc(ops, s.delayed); st.held {
+		return true
+	}
+	st.passes = false
+	way, kind := s.wayOf(ops, few)
+	pipelined := way == large.Trial && (s.pendingWrites > 0 || !st.last)
+	if way == 0 || pipelined && !s.likelyLarge(ops, few) || !s.refusal().IsNone() || s.svc.machine.Semantics() < uint64(keyspace.SemanticsOfDrafts) {
+		return false
+	}
+	if st.alone = s.pendingWrites > 0; st.alone {
+		return true
+	}
+	if pipelined {
+		st.doubts = s.svc.mono() + int64(doubtTime)
+		for _, q := range ops {
+			if q.entry.large == large.Script {
+				s.svc.large.Scripts.Trust(q.args[1])
+			}
+		}
+	}
+	st.way, st.steps = way, kind.Steps(few)
+	return false
+}
+
+// delayed reports whether a command writes and names a key that a job holds. Then the session is resumed when that job ends.
+func (s *Session) delayed(q queued) bool {
+	wake := func() {
+		s.loop.post(func() {
+			s.large.held, s.large.passes = false, true
+			s.loop.touch(s)
+		})
+	}
+	return q.entry.Write != nil && slices.ContainsFunc(q.entry.Keys.Positions(nil, q.args), func(at int) bool { return s.svc.holds.Delays(s.db, q.args[at], wake) })
+}
+
+// wayOf returns the way of a command or a transaction, as far as the arguments tell it.
+func (s *Session) wayOf(ops []queued, few int) (way large.Way, kind large.Kind) {
+	for _, q := range ops {
+		if w := q.entry.large.Way(q.entry.Spec, q.args, few); w != 0 {
+			way, kind = max(way, w), kind|q.entry.large
+		}
+	}
+	if len(ops) > few {
+		way = large.Beside
+	}
+	return way, kind
+}
+
+// likelyLarge reports whether a script is new or was large before, or whether the keys of another command are.
+func (s *Session) likelyLarge(ops []queued, few int) bool {
+	for _, q := range ops {
+		switch kind := q.entry.large; {
+		case kind == large.Script && s.svc.large.Scripts.Trusted(q.args[1]), kind.Way(q.entry.Spec, q.args, few) == 0:
+		case s.svc.mono() < s.large.doubts:
+			return false
+		case kind == large.Script || kind.Elements(s.svc.machine, s.db, q.entry.Spec, q.args) > few:
+			return true
+		}
+	}
+	return false
+}
+
+// beginRequest stages what goes in front of a command or a transaction.
+func (s *Session) beginRequest() {
+	if s.loop.credit(s); s.large.way == large.Trial {
+		s.loop.stage.body = sm.AppendTrial(s.loop.stage.body, s.svc.limits.Load().Few, s.large.steps)
+		s.parked, s.large.alone = true, true
+	}
+}
+
+// largeJob is a session's pending write while package large works on it.
+type largeJob struct {
+	s     *Session
+	op    sm.LocalOp
+	start int64
+	ended chan bool // of each proposal: whether the client has its reply
+}
+
+// stageBeside begins a write that is large for certain. op is as for a staged one.
+func (s *Session) stageBeside(request []byte, op sm.LocalOp) {
+	op.Kind, op.Owner, op.Proto = sm.OpRequest, s.owner(), s.proto
+	s.pendingWrites++
+	s.startJob(request, op)
+}
+
+func (s *Session) startJob(request []byte, op sm.LocalOp) {
+	op.Args = argv.Clone(op.Args[:min(len(op.Args), argsShownMax)])
+	j := &largeJob{s: s, op: op, start: s.svc.mono(), ended: make(chan bool, 1)}
+	s.parked, s.large.alone, s.large.job, s.large.doubts = true, true, j, 0
+	s.svc.large.Start(sm.Job{Request: request, Op: op, Few: s.svc.limits.Load().Few}, j)
+}
+
+// Propose implements large.Client.
+func (j *largeJob) Propose(request []byte, with *sm.Large) bool {
+	s, l := j.s, j.s.loop
+	for s.svc.pause.active() && s.svc.life.Err() == nil {
+		time.Sleep(pausePoll)
+	}
+	l.post(func() {
+		if l.ending {
+			return
+		}
+		l.credit(s)
+		l.stage.body = append(l.stage.body, request...)
+		op := l.stageOp(sm.OpRequest, nil, 0)
+		*op = j.op
+		op.Large = with
+	})
+	select {
+	case answered := <-j.ended:
+		return answered
+	case <-s.svc.life.Done():
+		return true
+	}
+}
+
+// Refuse implements large.Client.
+func (j *largeJob) Refuse(reply []byte) {
+	j.s.loop.post(func() {
+		op := j.op
+		j.answer(&op, reply, &delivery{err: resp.None}, op.Owner != any(j.s))
+	})
+}
+
+// deliverLarge takes the outcome of a trial that was undone, or of a job's proposal.
+func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
+	j, with := s.large.job, op.Large
+	op.Large = nil
+	switch undone := d.err.IsNone() && with.Undone; {
+	case j == nil && undone:
+		s.startJob(with.Request, *op)
+	case j == nil:
+		s.loop.deliverTo(s, op, reply, d, mute)
+	case undone:
+		j.ended <- false
+	default:
+		j.ended <- true
+		j.answer(op, reply, d, mute)
+	}
+}
+
+func (j *largeJob) answer(op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
+	s := j.s
+	if s.large.job = nil; op.Spec == nil {
+		s.loop.deliverTo(s, op, reply, d, mute)
+		return
+	}
+	s.svc.account(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, len(reply) == 0 || reply[0] == '-')
+	op.Spec = nil // so that it is not counted again
+	s.loop.passReply(s, op, reply, d, mute)
+}

@@ -1,0 +1,163 @@
+package clients
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/test/talk"
+)
+
+// startForking starts a node on which four changes are a large request.
+func startForking(t *testing.T, options ...string) *testNode {
+	return startNode(t, append([]string{"--large-request-changes", "3"}, options...)...)
+}
+
+func (n *testNode) ranBeside(t *testing.T, want int64) {
+	t.Helper()
+	talk.Until(t, fmt.Sprint(want, " requests have run beside the log"), func() bool { return n.large.Beside.Load() == want })
+}
+
+func (c *wireClient) sendAll(lines ...string) {
+	for _, line := range lines[:len(lines)-1] {
+		c.Append(strings.Fields(line)...)
+	}
+	c.Send(strings.Fields(lines[len(lines)-1])...)
+}
+
+func TestLargeKeepsItsPlaceInAPipeline(t *testing.T) {
+	n := startForking(t)
+	c := n.wire(t)
+	c.sendAll("RPUSH l a", "RPUSH l b c d e", "RPUSH l f", "COPY l m", "LPOP l", "LRANGE m 0 -1", "CLIENT REPLY SKIP", "COPY l o",
+		"MULTI", "COPY o p DB 1", "PING", "SELECT 1", "RPOP p", "EXEC", "LRANGE p 0 -1")
+	for range 4 {
+		c.Next()
+	}
+	c.Hears("$ a", "* a b c d e f", "+ OK", "+ QUEUED", "+ QUEUED", "+ QUEUED", "+ QUEUED", "* 1 PONG OK f", "* b c d e")
+	for range 2 {
+		c.sendAll("SET n 0", "EVAL repeat(redis.call)('INCR','n')until(redis.call('GET','n')=='9')return'done' 0", "GETDEL n")
+		c.Hears("+ OK", "$ done", "$ 9")
+	}
+	n.ranBeside(t, 6)
+}
+
+func TestLargeIsSeenByOtherClients(t *testing.T) {
+	n := startForking(t, "--notify-keyspace-events", "KA")
+	c, watcher, blocked, cache, events := n.dial(t), n.dial(t), n.wire(t), n.wire(t), n.wire(t)
+	c.Say("RPUSH l a b c d")
+	cache.sendAll("HELLO 3", "CLIENT TRACKING ON BCAST")
+	cache.Next()
+	cache.Hears("+ OK")
+	events.sendAll("PSUBSCRIBE *")
+	events.Next()
+	watcher.Say("WATCH m")
+	blocked.sendAll("BLPOP m 0")
+	talk.Until(t, "the client waits", func() bool { return n.Count().Blocked == 1 })
+
+	c.Want("COPY l m", "(integer) 1")
+	blocked.Hears("* m a")
+	cache.HearsPlain("invalidate m")
+	events.Hears("* pmessage * __keyspace@0__:m copy_to", "* pmessage * __keyspace@0__:m lpop")
+	watcher.Say("MULTI")
+	watcher.Want("EXEC", "(nil)")
+	n.ranBeside(t, 2)
+}
+
+func TestLargeInTheLogOfChanges(t *testing.T) {
+	n := startForking(t)
+	c, follower := n.dial(t), n.wire(t)
+	ask := func(line string) string {
+		follower.sendAll(line)
+		r, err := follower.Read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return talk.Plain(r)
+	}
+	c.Say("HSET h a 1 b 2 c 3 d 4")
+	c.Say("HDEL h a")
+	n.ranBeside(t, 1)
+	all := ask("XRANGE __changes__ - +")
+	ids := regexp.MustCompile(`\d+-\d+`).FindAllString(all, -1)
+	if got := strings.Join(ids, " "); got != "2-1 2-2 2-3 2-4 2-5 3-0" || strings.Contains(all, "from") {
+		t.Fatalf("the log has %s", all)
+	}
+	for _, want := range []string{"create", "field a value 1", "field b value 2", "field c value 3", "field d value 4"} {
+		if !strings.Contains(all, want) {
+			t.Errorf("no %q in %s", want, all)
+		}
+	}
+	if got := ask("XRANGE __changes__ 2-4 +"); got != all[strings.Index(all, "2-4"):] {
+		t.Errorf("from 2-4 on the log has %s", got)
+	}
+	if last, err := n.changes.Last(2); err != nil || last.Sub != 5 {
+		t.Errorf("the last change of revision 2 is %v, %v", last, err)
+	}
+}
+
+func TestLargeScriptKeepsRightsAndCaches(t *testing.T) {
+	n := startForking(t)
+	c, user := n.dial(t), n.wire(t)
+	c.Say("ACL SETUSER u on nopass +@all ~a*")
+	user.sendAll("HELLO 3 AUTH u x", "CLIENT TRACKING ON")
+	user.Next()
+	user.Hears("+ OK")
+	user.Send("EVAL", "for i=1,9 do redis.call('INCR','an') end redis.call('GET',KEYS[1]) return redis.pcall('SET','b',1).err and 'no'", "1", "a")
+	user.Hears("$ no")
+	n.ranBeside(t, 1)
+	c.Want("GET an", `"9"`)
+	c.Contains("ACL LOG", `"b"`)
+	c.Say("SET a 1")
+	user.HearsPlain("invalidate a")
+}
+
+func TestScriptThatHasWrittenIsKilled(t *testing.T) {
+	n := startForking(t, "--script-steps-max", "100000000000")
+	c, script, writer := n.dial(t), n.wire(t), n.wire(t)
+	const endless = "redis.call('SET',KEYS[1],'lost') while true do end"
+	kill := func() { talk.Until(t, "the script is killed", func() bool { return c.Say("SCRIPT KILL") == "OK" }) }
+	script.Send("EVAL", endless, "1", "k")
+	talk.Until(t, "its key is held", n.holds.Any)
+	writer.sendAll("SET k kept GET")
+	c.Want("SET other 1", "OK")
+	c.Want("GET k", "(nil)")
+	kill()
+	script.Hears("- ERR Script killed by user with SCRIPT KILL...")
+	writer.Next()
+
+	script.sendAll("MULTI", "DEL other")
+	script.Send("EVAL", endless, "1", "k")
+	script.sendAll("EXEC")
+	kill()
+	script.Hears("+ OK", "+ QUEUED", "+ QUEUED", "- EXECABORT Transaction discarded because of: Script killed by user with SCRIPT KILL...")
+	writer.sendAll("MGET k other")
+	writer.Hears("* kept 1")
+
+	script.Send("EVAL", endless, "1", "k")
+	talk.Until(t, "its key is held", n.holds.Any)
+	if err := n.Close(); err != nil {
+		t.Errorf("the node ends beside the script: %v", err)
+	}
+}
+
+func TestLargeThatCannotForkRunsInApply(t *testing.T) {
+	n := startForking(t)
+	c := n.dial(t)
+	c.Want(`EVAL "for i=1,9 do redis.call('INCR','n') end return #redis.call('KEYS','*')" 0`, "(integer) 1")
+	c.Want("GET n", `"9"`)
+	if got := n.large.InApply.Load(); got != 1 {
+		t.Errorf("%d requests ran in apply, want 1", got)
+	}
+}
+
+func TestHoldOfLostJobEnds(t *testing.T) {
+	t.Parallel()
+	n := startForking(t)
+	n.holds.Set(1, []mvcc.Seen{{Key: []byte("k")}}, true)
+	n.dial(t).Want("SET k 1", "OK")
+	if n.holds.Any() {
+		t.Error("the write did not wait")
+	}
+}

@@ -1,0 +1,75 @@
+package command
+
+import (
+	"errors"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/script"
+)
+
+// Forks reports whether the command may run on a fork, which has the keys that commands name, and knows nothing of other keys, of the past,
+// or of how keys are used.
+func (s *Spec) Forks(argv [][]byte) bool {
+	switch s.Group {
+	case "string", "list", "hash", "set", "sorted-set", "geo", "bitmap", "hyperloglog", streamGroup, "pubsub":
+		return true
+	case "scripting", "redoubt":
+		return s.Keys.Counted > 0 && (s.Group == "scripting" || s.Flags&Undoable != 0)
+	}
+	switch s.Name {
+	case "RESTORE":
+		for i := 4; i < len(argv); i++ {
+			if args(argv).Is(i, "IDLETIME") || args(argv).Is(i, "FREQ") {
+				return false
+			}
+		}
+		return true
+	case "COPY", "SORT", "SORT_RO", "DEL", "UNLINK", "EXISTS", "TYPE", "RENAME", "RENAMENX", "MOVE", "DUMP",
+		"EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT", "PERSIST", "TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME":
+		return true
+	}
+	return false
+}
+
+// BeginOn comes before each command on a fork. It panics with mvcc.ErrNoFork if the command cannot run there.
+func (s *Spec) BeginOn(f *keyspace.Fork, argv [][]byte) {
+	if !s.Forks(argv) || s.Flags&PubSub != 0 && f.Space.Slots() != nil { // a result has no messages for other shards
+		panic(mvcc.ErrNoFork)
+	}
+	f.NextCommand()
+}
+
+// forkDiscount makes the commands of a script on a fork count an eighth, since no other client waits for them.
+const forkDiscount = 3
+
+// fitToRequest adapts a run to a fork or a trial, and reports whether a trial has lowered its steps.
+func (e *nested) fitToRequest(r *script.Run) bool {
+	if e.Tx == nil {
+		e.fork = e.View.Fork()
+		return false
+	}
+	if e.fork = e.Tx.Fork(); e.fork != nil {
+		r.Discount = forkDiscount
+	}
+	steps := e.Tx.TrialSteps()
+	if steps == 0 || steps >= r.Limits.Steps {
+		return false
+	}
+	r.Limits.Steps = steps
+	return true
+}
+
+// failsTrial reports whether the script of a trial, which has returned err, will run again.
+func (e *nested) failsTrial(err error) bool {
+	if err != nil {
+		var limit *script.LimitError
+		if errors.As(err, &limit) && limit.Resource == script.Steps {
+			e.Tx.FailTrial()
+		}
+	}
+	return e.Tx.TooLarge()
+}
+
+// Killed reports whether SCRIPT KILL or FUNCTION KILL has ended the command that returned err.
+func Killed(err error) bool { return err == error(errScriptKilled) }

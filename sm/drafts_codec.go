@@ -1,0 +1,214 @@
+package sm
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// The requests of keyspace.SemanticsOfDrafts are
+//
+//	trial     most changes, most steps, a command or a multi
+//	hold      job, keys
+//	part      job, count, and for each: draft, type, edits
+//	result    job, guards, rules, now, micros, began, keys, writes, scripts, messages
+//	give up   job
+//	key       db, key, main and sub of its revision
+//	write     kind, db, key, type, hint, deadline, lease, version, value, draft, its elements, edits
+//	edit      kind with flags, and what these name of major, name, value, deadline. A zero byte ends a list of edits
+//
+// in the encoding of request.go. Other lists have their count in front. A job is eight bytes.
+const (
+	requestTrial  = 16
+	requestHold   = 17
+	requestPart   = 18
+	requestResult = 19
+	requestGiveUp = 20
+
+	editKind     = 1<<3 - 1
+	editSide     = 1 << 3
+	editMajor    = 1 << 4 // as the difference from that of the edit before
+	editName     = 1 << 5
+	editValue    = 1 << 6
+	editDeadline = 1 << 7
+)
+
+// AppendTrial makes a trial of the command or MULTI block that is appended next: see keyspace.Tx.Try and Large.
+func AppendTrial(dst []byte, changes, steps int) []byte {
+	return appendNumbers(append(dst, requestTrial), uint64(changes), uint64(steps))
+}
+
+// AppendHold appends a request which says that a job is at work, and on which keys besides those named before: see Options.Held.
+func AppendHold(dst []byte, job uint64, keys []mvcc.Seen) []byte {
+	return appendSeen(appendJob(dst, requestHold, job), keys)
+}
+
+// AppendGiveUp appends a request that ends a job without a result.
+func AppendGiveUp(dst []byte, job uint64) []byte { return appendJob(dst, requestGiveUp, job) }
+
+func appendJob(dst []byte, kind byte, job uint64) []byte {
+	return binary.LittleEndian.AppendUint64(append(dst, kind), job)
+}
+
+func appendNumbers(dst []byte, list ...uint64) []byte {
+	for _, n := range list {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+func appendCounted[T string | []byte](dst []byte, text T) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
+}
+
+// number reads a number that fits an int on any machine.
+func (d *decoder) number() int {
+	n := d.uvarint()
+	if n > math.MaxInt32 {
+		d.fail()
+		return 0
+	}
+	return int(n)
+}
+
+func appendSeen(dst []byte, keys []mvcc.Seen) []byte {
+	dst = appendNumbers(dst, uint64(len(keys)))
+	for _, k := range keys {
+		dst = appendNumbers(appendCounted(appendNumbers(dst, uint64(k.DB)), k.Key), k.Mod.Main, uint64(k.Mod.Sub))
+	}
+	return dst
+}
+
+func (d *decoder) seen() (keys []mvcc.Seen) {
+	for n := d.count(1); n > 0 && !d.bad; n-- {
+		keys = append(keys, mvcc.Seen{DB: d.database(), Key: d.bytes(), Mod: mvcc.Revision{Main: d.uvarint(), Sub: uint32(d.uvarint())}})
+	}
+	return keys
+}
+
+// appendEdit appends an edit. before is the Major of the one before it in the list, or 0.
+func appendEdit(dst []byte, e *mvcc.Edit, before uint64) []byte {
+	at, head := len(dst), byte(e.Kind)
+	dst = append(dst, 0)
+	if e.Side {
+		head |= editSide
+	}
+	if e.Major != before {
+		head, dst = head|editMajor, binary.AppendVarint(dst, int64(e.Major-before))
+	}
+	if len(e.Name) > 0 {
+		head, dst = head|editName, appendCounted(dst, e.Name)
+	}
+	if len(e.Value) > 0 {
+		head, dst = head|editValue, appendCounted(dst, e.Value)
+	}
+	if e.Deadline != 0 {
+		head, dst = head|editDeadline, binary.AppendVarint(dst, e.Deadline)
+	}
+	dst[at] = head
+	return dst
+}
+
+func (d *decoder) edits(dst []mvcc.Edit) []mvcc.Edit {
+	major := uint64(0)
+	for head := d.byte(); head != 0; head = d.byte() {
+		if head&editMajor != 0 {
+			major += uint64(d.varint())
+		}
+		e := mvcc.Edit{Kind: mvcc.EditKind(head & editKind), Side: head&editSide != 0, Major: major}
+		if head&editName != 0 {
+			e.Name = d.bytes()
+		}
+		if head&editValue != 0 {
+			e.Value = d.bytes()
+		}
+		if head&editDeadline != 0 {
+			e.Deadline = d.varint()
+		}
+		if e.Kind < mvcc.EditPut || e.Kind > mvcc.EditCutLast {
+			d.fail()
+		}
+		dst = append(dst, e)
+	}
+	return dst
+}
+
+func appendResult(dst []byte, r *keyspace.Result) []byte {
+	dst = appendSeen(appendNumbers(dst, r.Rules, uint64(r.Now), uint64(r.Micros), r.Began), r.Seen)
+	dst = appendNumbers(dst, uint64(len(r.Writes)))
+	for i := range r.Writes {
+		dst = appendWrite(dst, &r.Writes[i])
+	}
+	dst = appendNumbers(dst, uint64(len(r.Scripts)))
+	for _, s := range r.Scripts {
+		dst = appendCounted(appendCounted(dst, s[0]), s[1])
+	}
+	dst = appendNumbers(dst, uint64(len(r.Messages)))
+	for _, m := range r.Messages {
+		if dst = append(appendCounted(appendCounted(dst, m.Channel), m.Payload), 0); m.Sharded {
+			dst[len(dst)-1] = 1
+		}
+	}
+	return dst
+}
+
+func (d *decoder) result() keyspace.Result {
+	r := keyspace.Result{Rules: d.uvarint(), Now: int64(d.uvarint()), Micros: int64(d.uvarint()), Began: d.uvarint(), Seen: d.seen()}
+	for n := d.count(1); n > 0 && !d.bad; n-- {
+		r.Writes = append(r.Writes, d.write())
+	}
+	for n := d.count(1); n > 0 && !d.bad; n-- {
+		r.Scripts = append(r.Scripts, [2]string{string(d.bytes()), string(d.bytes())})
+	}
+	for n := d.count(1); n > 0 && !d.bad; n-- {
+		r.Messages = append(r.Messages, keyspace.Message{Channel: d.bytes(), Payload: d.bytes(), Sharded: d.byte() != 0})
+	}
+	return r
+}
+
+func appendWrite(dst []byte, w *mvcc.Write) []byte {
+	dst = appendCounted(appendNumbers(append(dst, byte(w.Kind)), uint64(w.DB)), w.Key)
+	dst = appendNumbers(append(dst, byte(w.Attr.Type), w.Attr.Hint), uint64(w.Attr.Deadline), w.Attr.Lease, w.Version)
+	dst = appendNumbers(appendCounted(dst, w.Value), uint64(w.Draft), uint64(w.Elements))
+	before := uint64(0)
+	for i := range w.Edits {
+		dst, before = appendEdit(dst, &w.Edits[i], before), w.Edits[i].Major
+	}
+	return append(dst, 0)
+}
+
+func (d *decoder) write() mvcc.Write {
+	w := mvcc.Write{
+		Kind: mvcc.WriteKind(d.byte()), DB: d.database(), Key: d.bytes(),
+		Attr:    mvcc.Attr{Type: mvcc.Type(d.byte()), Hint: d.byte(), Deadline: int64(d.uvarint()), Lease: d.uvarint()},
+		Version: d.uvarint(), Value: d.bytes(), Draft: d.number(), Elements: d.number(), Edits: d.edits(nil),
+	}
+	if w.Kind < mvcc.WriteDelete || w.Kind > mvcc.WriteDraft {
+		d.fail()
+	}
+	return w
+}
+
+// skipStep passes over a request of a job, and returns the first key that it writes, or nil.
+func (d *decoder) skipStep(kind byte) (key []byte) {
+	switch d.uint64(); kind {
+	case requestHold:
+		d.seen()
+	case requestPart:
+		for range d.count(1) {
+			d.number()
+			d.byte()
+			d.edits(nil)
+		}
+	case requestResult:
+		for range d.count(guardSizeMin) {
+			d.guard()
+		}
+		if r := d.result(); len(r.Writes) > 0 {
+			return r.Writes[0].Key
+		}
+	}
+	return nil
+}
