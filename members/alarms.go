@@ -24,6 +24,7 @@ const (
 // alarms in RAFT HELLO, and finds out by itself which members are missing. So every member knows of all alarms. An alarm of this kind ends when its reason does.
 const (
 	LowDisk  = "LOWDISK"  // a member's disk will soon be full
+	Slots    = "SLOTS"    // some slots of a cluster of shards are not served
 	FullDisk = "FULLDISK" // it is full but for the reserve
 	NoMemory = "NOMEMORY" // a member refuses growing writes by maxmemory
 

@@ -31,6 +31,11 @@ func (srv *Server) faults() (list []alarm.Alarm) {
 	case srv.disk.Low():
 		list = append(list, alarm.Alarm{Name: members.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon be refused; make room", diskspace.LowFactor)})
 	}
+	if !srv.loading.Load() {
+		if why := srv.shards.Trouble(); why != "" {
+			list = append(list, alarm.Alarm{Name: members.Slots, Reason: why})
+		}
+	}
 	if srv.writer.Guard.NoMemory.Load() {
 		list = append(list, alarm.Alarm{Name: members.NoMemory, Reason: "the data need more memory than maxmemory: this member refuses growing writes; delete, or raise maxmemory"})
 	}

@@ -155,7 +155,7 @@ func (k *copier) step(self uint64, in *slot.Move) error {
 	if err := k.apply(in, page.pieces, last); err != nil || last.Op != slot.Take {
 		return err
 	}
-	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Other), "ms", k.o.Clock.Estimate()-in.Time)
+	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Other), "copy-ms", k.gift.Time-in.Time, "pause-ms", k.o.Clock.Estimate()-k.gift.Time)
 	_, _ = k.ask(in.Other, helloMax, "LOOK", question{}) // otherwise the source asks within a second
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
@@ -80,7 +81,9 @@ type peer struct {
 	hello  Hello
 	heard  time.Time // when the question for hello was asked
 	asked  time.Time
+	known  time.Time // since when this node asks it
 	asking bool
+	failed bool   // the last question of survey had no answer
 	best   string // the address to try first
 	outbox outbox
 }
@@ -96,7 +99,7 @@ func (c *Cluster) withPeer(id uint64, f func(*peer)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.peers[id] == nil {
-		c.peers[id] = &peer{}
+		c.peers[id] = &peer{known: time.Now()}
 	}
 	f(c.peers[id])
 }
@@ -105,6 +108,31 @@ func (c *Cluster) withPeer(id uint64, f func(*peer)) {
 func (c *Cluster) lastHello(id uint64) (h Hello, fresh bool) {
 	c.withPeer(id, func(p *peer) { h, fresh = p.hello, time.Since(p.heard) < silentMax })
 	return h, fresh
+}
+
+// silent reports whether another shard has been asked in vain for some time.
+func (c *Cluster) silent(id uint64) (is bool) {
+	c.withPeer(id, func(p *peer) { is = p.failed && min(time.Since(p.heard), time.Since(p.known)) > silentMax })
+	return is
+}
+
+// Trouble returns why some slots of the cluster are not served, or "".
+func (c *Cluster) Trouble() string {
+	t := c.machine.Slots()
+	switch {
+	case t == nil:
+		return ""
+	case t.Doubt:
+		return slot.ErrDoubt.Error()
+	case !t.Lost.Empty():
+		return "this shard got slots after its backup was made, and their keys are lost: see RAFT SHARD LIST"
+	}
+	for _, s := range t.Shards {
+		if s.ID != t.Self && c.silent(s.ID) {
+			return "no member of shard " + members.FormatID(s.ID) + " answers: see RAFT SHARD LIST"
+		}
+	}
+	return ""
 }
 
 func (c *Cluster) forgetPeers(old, t *slot.Table) {
@@ -178,8 +206,8 @@ func (c *Cluster) survey(t *slot.Table) error {
 		})
 		if due {
 			c.Go(func() {
-				_, _ = c.greet(s.ID, false) // silence is shown as such
-				c.withPeer(s.ID, func(p *peer) { p.asking = false })
+				_, err := c.greet(s.ID, false)
+				c.withPeer(s.ID, func(p *peer) { p.asking, p.failed = false, err != nil })
 			})
 		}
 	}

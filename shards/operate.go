@@ -108,7 +108,7 @@ func (c *Cluster) add(t *slot.Table, address string) error {
 	case a.Hello.Table != nil && t != nil && t.Stays(a.Hello.Table.Self):
 		return nil
 	case a.Hello.Table != nil:
-		return errors.New(address + " is leaving the cluster, or was removed by force: RAFT SHARD STOP keeps a shard that is leaving")
+		return errors.New(address + " is leaving this cluster, or has left it: RAFT SHARD STOP keeps it, and RAFT SHARD ALONE there makes it a new group")
 	case t == nil:
 		if err := c.found(); err != nil {
 			return err
@@ -142,6 +142,8 @@ func (c *Cluster) found() error {
 }
 
 func (c *Cluster) admit(l *line, address string, h *Hello) error {
+	c.withPeer(h.ID, func(p *peer) { p.asking = true }) // it does not know the key of the shards yet, and would log a wrong password
+	defer c.withPeer(h.ID, func(p *peer) { p.asking = false })
 	common, err := c.ownCommon()
 	if err == nil {
 		err = c.change(slot.Change{Op: slot.List, Shard: h.ID, Addresses: h.addresses()}, nil)
@@ -227,14 +229,17 @@ func (c *Cluster) remove(t *slot.Table, name string) error {
 	return err
 }
 
-// list runs RAFT SHARD LIST. It asks all shards anew.
+// list runs RAFT SHARD LIST. It asks all shards anew, except those that would keep it waiting.
 func (c *Cluster) list(t *slot.Table) resp.Value {
 	if t == nil {
 		return resp.Array()
 	}
 	rows, text := make([]resp.Value, len(t.Shards)), resp.BulkString
 	_ = each(t, func(i int, id uint64) error {
-		h, err := c.greet(id, false)
+		h, err := (*Hello)(nil), errors.New("no member answers")
+		if t.Doubt || id == t.Self || !c.silent(id) {
+			h, err = c.greet(id, false)
+		}
 		state, leader, copying := "silent", "", ""
 		if err != nil {
 			h = &Hello{Table: &slot.Table{Spans: t.Spans}, Keys: -1, Bytes: -1, Fault: err.Error()}

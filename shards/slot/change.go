@@ -102,11 +102,10 @@ func (t *Table) Apply(c *Change, at Moment) (*Table, error) {
 	if err := next.apply(c, at); err != nil {
 		return t, err
 	}
-	removed := next.Shard(t.Self) == nil
-	if c.Op == Alone || removed && next.Bare() {
+	if c.Op == Alone {
 		return nil, nil
 	}
-	if next.Doubt = next.Doubt || removed; next.Doubt || !next.Stays(t.Self) {
+	if next.Doubt = next.Doubt || next.forgotten(); next.Doubt || !next.Stays(t.Self) {
 		next.Wanted = Set{}
 		next.drop()
 	}
@@ -116,6 +115,10 @@ func (t *Table) Apply(c *Change, at Moment) (*Table, error) {
 	next.derive()
 	return &next, nil
 }
+
+// forgotten reports whether the shard was removed by force. One that was emptied and removed goes on redirecting clients. As a group of its own
+// it would take the writes of clients whose map is old, and the cluster would never see those.
+func (t *Table) forgotten() bool { return t.Shard(t.Self) == nil && !t.Spans.Of(t.Self).Empty() }
 
 func begin(c *Change, at Moment) (*Table, error) {
 	t := &Table{Self: c.Shard, Spans: Spans{{Last: Count - 1}}}
@@ -268,7 +271,7 @@ func (t *Table) learn(other *Table) {
 		}
 		t.Shards, t.Version = list, other.Version
 	}
-	if t.Shard(t.Self) == nil { // its keys may be the only ones that are left of their slots
+	if t.forgotten() { // its keys may be the only ones that are left of their slots
 		return
 	}
 	had := t.Spans.Of(t.Self)

@@ -104,9 +104,9 @@ func TestShardsRedirect(t *testing.T) {
 	two.Kill()
 	r.must(two.Start())
 	c.says("RAFT SHARD REMOVE "+one.Addr(), "ERR the first shard.*", "RAFT SHARD REMOVE "+two.Addr()+" FORCE", "ERR .*answers.*", "RAFT SHARD REMOVE "+two.Addr(), "OK")
-	r.must(errors.Join(one.AwaitShards(1), two.AwaitShards(0)))
+	r.must(errors.Join(one.AwaitShards(1), two.AwaitShards(1)))
+	r.dialogue(two).says("SET b 9", "MOVED 3300 "+one.Addr(), "RAFT SHARD ALONE", "OK", "DBSIZE", "0", "GET b", "nil")
 	c.says("RAFT SHARD ALONE", "OK", "MGET a b", "<1 3>")
-	r.dialogue(two).says("DBSIZE", "0")
 }
 
 func TestShardsHaveInCommon(t *testing.T) {
@@ -171,7 +171,7 @@ func TestShardIsRestored(t *testing.T) {
 	c := r.dialogue(three)
 	c.says("GET b", "CLUSTERDOWN .*REJOIN.*", "RAFT SHARD REJOIN", "ERR .*still runs.*")
 	two.Kill()
-	c.says("RAFT SHARD REJOIN", "OK", "GET a", "1", "GET b", "MOVED 3300 "+one.Addr(), "GET c", "CLUSTERDOWN.*", "RAFT SHARD LIST", ".* lost 7365 .*")
+	c.says("RAFT SHARD REJOIN", "OK", "GET a", "1", "GET b", "MOVED 3300 "+one.Addr(), "GET c", "CLUSTERDOWN.*", "RAFT SHARD LIST", ".* lost 7365 .*", "RAFT ALARM LIST", ".*SLOTS.*")
 	r.moveTo(three, "7365")
 	c.says("GET c", "nil")
 

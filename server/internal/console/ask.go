@@ -13,7 +13,7 @@ import (
 // readOnly lists all commands that the console sends. None changes anything, and none walks over a whole database or collection without a limit.
 func readOnly() []string {
 	return []string{"CLIENT SETNAME", "CLIENT NO-TOUCH", "SELECT", "READONLY",
-		"RAFT MEMBERS", "RAFT INFO", "RAFT ALARM LIST", "RAFT FIGURES", "INFO", "SLOWLOG GET",
+		"RAFT MEMBERS", "RAFT INFO", "RAFT ALARM LIST", "RAFT FIGURES", "RAFT SHARD LIST", "INFO", "SLOWLOG GET",
 		"CONFIG GET SLOWLOG-LOG-SLOWER-THAN", "CONFIG GET QUOTA-BYTES", "CONFIG GET HISTORY-MAX-AGE",
 		"SCAN", "HISTORY", "REVISION KEY", "TYPE", "PTTL", "GETRANGE", "HSCAN", "SSCAN", "LRANGE", "ZRANGE", "XRANGE",
 		"HGET", "ZSCORE", "SISMEMBER", "STRLEN", "HLEN", "LLEN", "SCARD", "ZCARD", "XLEN", "DBSIZE", "MEMORY USAGE"}

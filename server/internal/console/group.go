@@ -22,17 +22,18 @@ const (
 
 // Group is the content of the first screen.
 type Group struct {
-	Verdict  Verdict  `json:"verdict"`
-	Term     string   `json:"term"`
-	Revision string   `json:"revision"`
-	Members  []Member `json:"members"`
-	Alarms   []Alarm  `json:"alarms"`
-	Log      []Line   `json:"log"`
-	Span     int64    `json:"span"` // of the charts, in seconds
-	Memory   int64    `json:"maxmemory"`
-	Quota    int64    `json:"quota"`
-	NoLog    string   `json:"nolog,omitempty"`    // why the user does not get the log
-	NoCharts string   `json:"nocharts,omitempty"` // why the user does not get the charts
+	Verdict  Verdict    `json:"verdict"`
+	Term     string     `json:"term"`
+	Revision string     `json:"revision"`
+	Shards   [][]string `json:"shards,omitempty"` // see askShards
+	Members  []Member   `json:"members"`
+	Alarms   []Alarm    `json:"alarms"`
+	Log      []Line     `json:"log"`
+	Span     int64      `json:"span"` // of the charts, in seconds
+	Memory   int64      `json:"maxmemory"`
+	Quota    int64      `json:"quota"`
+	NoLog    string     `json:"nolog,omitempty"`    // why the user does not get the log
+	NoCharts string     `json:"nocharts,omitempty"` // why the user does not get the charts
 
 	at      time.Time
 	follows bool // the group copies a redis-server, and takes no writes of clients
@@ -116,6 +117,7 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*Group, er
 		return nil, err
 	}
 	c.timeBehind(g)
+	g.Shards = c.askShards(ctx)
 	g.works = state == ""
 	g.Verdict = judge(g, g.works)
 	for i := range g.Members {

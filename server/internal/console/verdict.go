@@ -89,6 +89,7 @@ func withoutQuorum(g *Group, lost []Member, elects bool, count string) Verdict {
 func alarmed(g *Group) (Verdict, bool) {
 	for _, kind := range []struct{ alarm, title string }{
 		{"CORRUPT", "What %s holds differs from the others."},
+		{"SLOTS", "Some slots of the cluster are not served."},
 		{"NOSPACE", "Writes that grow the data are refused."},
 		{"FOREIGN", "Writes that grow the data may be refused."},
 		{"FULLDISK", "%s refuses writes that grow the data."},

@@ -88,6 +88,9 @@ func (c visit) allowedOf(all *Group) *Group {
 			g.Verdict.State, g.Verdict.Title = "bad", "Writes and reads fail on this node."
 		}
 	}
+	if c.lacks("raft|shard") != "" {
+		g.Shards = nil
+	}
 	if g.NoLog = c.lacks("monitor"); g.NoLog != "" { // the log may name any key and any client, as MONITOR does
 		g.Log = nil
 	}

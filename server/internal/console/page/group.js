@@ -1,7 +1,7 @@
 // The first screen: are reads and writes served, what may still fail, and what helps.
 import { ask } from './ask.js';
 import { chart, lines } from './chart.js';
-import { clock, el, grouped, heading, mark, sentence, table, unbroken, verdict, withheld } from './dom.js';
+import { bytes, clock, el, grouped, heading, mark, sentence, table, unbroken, verdict, withheld } from './dom.js';
 
 export async function group(place) {
 	const long = place.has('long');
@@ -10,9 +10,19 @@ export async function group(place) {
 	const v = g.verdict;
 	const parts = [el('div', { class: 'top' }, verdict(v.state, sentence(v.title), sentence(v.text)),
 		v.help && el('dl', { class: 'help' }, v.help.map(h => el('div', {}, el('dt', {}, h.case), el('dd', {}, sentence(h.do))))))];
+	if (g.shards) parts.push(shards(g.shards));
 	if (g.members) parts.push(members(g), g.nocharts ? withheld('Load', g.nocharts) : charts(g, answer.at, long));
 	parts.push(el('div', { class: 'halves' }, g.members && alarms(g), g.nolog ? withheld('Log', g.nolog) : log(g, answer)));
 	return { answer, state: v.state, parts };
+}
+
+function shards(list) {
+	const columns = [['Shard', 'node'], ['State', 'state'], ['Leader', 'code'], ['Slots'], ['Keys', 'r'], ['Memory', 'r'], ['Notes']];
+	const rows = list.map(([id, state, leader, slots, keys, size, notes]) => {
+		const sign = ['ok', 'moving', 'leaving'].includes(state) ? 'ok' : 'bad';
+		return { cells: [id, el('span', { class: sign }, mark(sign), ' ', state), leader, slots, keys >= 0 && grouped(keys), size >= 0 && bytes(+size), notes].map(c => c || '–') };
+	});
+	return el('section', {}, heading('Shards', 'the rest of this page shows the shard of this node'), table('nodes shards', columns, rows));
 }
 
 function members(g) {
