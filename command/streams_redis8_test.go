@@ -103,3 +103,17 @@ func TestRestoreOfRedis88(t *testing.T) {
 		}
 	}
 }
+
+func TestStreamsAtTheirLimits(t *testing.T) {
+	for lines, want := range map[string]string{
+		"XTRIM s MAXLEN ~ 0 LIMIT 1":                                          "0",
+		"XIDMPRECORD s p a 1; XIDMPRECORD s p b 1; XADD s IDMP p a 3 a b":     "3-0",
+		"XNACK s g FATAL IDS 1 1 FORCE; XCLAIM s g c 0 1; XPENDING s g - + 1": "[[1-0 c 0 9223372036854775807]]",
+		"XNACK s g SILENT IDS 1 1 FORCE; XPENDING s g - + 1":                  "[[1-0  -1 0]]",
+	} {
+		replies := newStage(t).multi(strings.Split("XADD s 1 a b; XADD s 2 a b; XGROUP CREATE s g 0; "+lines, "; ")...)
+		if got := replies[len(replies)-1]; got != want {
+			t.Errorf("%s = %s, want %s", lines, got, want)
+		}
+	}
+}

@@ -44,3 +44,16 @@ func TestReplyIsItsValue(t *testing.T) {
 		}
 	}
 }
+
+func TestReplyEndsAtItsLimit(t *testing.T) {
+	for n, want := range map[int]any{9: nil, 10: nil, 11: ErrTooLong} {
+		func() {
+			defer func() {
+				if got := recover(); got != want {
+					t.Errorf("a string of %d bytes: %v, want %v", n, got, want)
+				}
+			}()
+			(&Reply{Most: 10}).Bulk(make([]byte, n))
+		}()
+	}
+}

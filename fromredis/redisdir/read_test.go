@@ -135,6 +135,7 @@ func TestDamageIsNamed(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"a log":          {good + "garbage" + good, fmt.Sprintf("at byte %d", len(good))},
 		"a dump":         {dump(t, "a", "1")[:15] + "\xfe\xfe\xfe\xfe", "at byte"},
+		"a wrong length": {"*1\r\n$3\r\nPING\n" + good, "at byte 0"},
 		"neither":        {"hello", "at byte"},
 		"a huge length":  {"*1\r\n$99999999999\r\n", "at byte 0"},
 		"a foreign dump": {"REDIS9999xxxxxxxx", "version"},
@@ -216,4 +217,30 @@ func FuzzLog(f *testing.F) {
 			t.Errorf("%d bytes give %d", len(text), total)
 		}
 	})
+}
+
+// TestParts: each part begins in database 0, and only the last one may be cut off.
+func TestParts(t *testing.T) {
+	for tail, want := range map[string]string{"": "[3 DEL a 0 DEL b] <nil>", "*2\r\n": "not the last part"} {
+		dir := files(t, map[string]string{"1": redistest.Commands("SELECT 3", "DEL a") + tail, "2": redistest.Commands("DEL b")})
+		lines, _, err := read(&Source{parts: []part{{path: filepath.Join(dir, "1")}, {path: filepath.Join(dir, "2"), last: true}}}, 0)
+		if got := fmt.Sprint(lines, err); !strings.Contains(got, want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+// TestCommandsLoseNothing: a string keeps its deadline, and a score all its digits.
+func TestCommandsLoseNothing(t *testing.T) {
+	var got []string
+	r := reader{emit: func(c Command) error {
+		got = append(got, string(bytes.Join(c.Args, []byte(" "))))
+		return nil
+	}}
+	err := errors.Join(
+		r.key(rdb.Key{Name: []byte("s"), Deadline: 5, Value: &rdb.Value{Type: rdb.String, String: []byte("v")}}),
+		r.pieces(rdb.Key{Name: []byte("z"), Value: &rdb.Value{Type: rdb.ZSet, ZSet: []rdb.Member{{Name: []byte("m"), Score: 1.0000000000000002}}}}))
+	if want := []string{"SET s v PXAT 5", "DEL z", "ZADD z 1.0000000000000002 m"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("%q, %v; want %q", got, err, want)
+	}
 }

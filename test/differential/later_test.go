@@ -41,8 +41,8 @@ var laterDifferences = []difference{
 		covers: func(args []string, want, got wire.Reply) bool {
 			return named(args, "PUBLISH", "SPUBLISH") && want.Kind == '$' && slices.Equal(sorted(strings.Split(want.Text, "\n")), sorted(strings.Split(got.Text, "\n")))
 		}},
-	{of: later, row: "numbers of 18 digits or more that a script passes to a command", why: "such scripts are not sent", avoids: func(args []string) bool {
-		return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && longNumber.MatchString(a) })
+	{of: later, row: "numbers between a script and its commands", why: "scripts that pass such numbers or read scores are not sent", avoids: func(args []string) bool {
+		return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && otherNotation.MatchString(a) })
 	}},
 	{of: redis8, row: "a wrong password in a pipeline", why: "AUTH is not sent", avoids: func(args []string) bool { return has(args, "AUTH") }},
 	{of: redis8, row: "options of streams that Redis 8 refuses", why: "no option is sent twice", avoids: func(args []string) bool {
@@ -77,8 +77,8 @@ var laterDifferences = []difference{
 }
 
 var (
-	oddNumber  = regexp.MustCompile(`^\(?( |0x)`)
-	longNumber = regexp.MustCompile(`\d{18}|\de\+?\d\d`)
+	oddNumber     = regexp.MustCompile(`^\(?( |0x)`)
+	otherNotation = regexp.MustCompile(`(?i)\d{18}|\de\+?\d\d|, -0\b|, -?\d+\.\d|score|zincrby|zpop`)
 )
 
 // reworded has the beginnings of errors of later versions, where the error here has other words.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 // TestBlankLines: a server that is at work sends lines without a word. They are not its answer.
@@ -34,5 +36,35 @@ func TestUnreadableCopy(t *testing.T) {
 		if _, err := l.Copy(Place{}, nil, nil); err == nil || errors.Is(err, ErrUnreadable) != want {
 			t.Errorf("%q: %v; want unreadable: %t", text, err, want)
 		}
+	}
+}
+
+func TestCopyEndsWhereItShould(t *testing.T) {
+	const file = "REDIS0004\xff"
+	mark, other := strings.Repeat("m", markBytes), strings.Repeat("o", markBytes)
+	for text, want := range map[string]error{
+		"$10\r\n" + file: nil, "$11\r\n" + file: errStream, "$EOF:" + mark + "\r\n" + file + mark: nil, "$EOF:" + mark + "\r\n" + file + other: errStream,
+	} {
+		l := &Link{Stream: NewStream(strings.NewReader(text), 0, 0)}
+		if _, err := l.Copy(Place{}, nil, nil); !errors.Is(err, want) {
+			t.Errorf("%q: %v, want %v", text, err, want)
+		}
+	}
+}
+
+// TestIntroduction: Valkey needs the version, and Redis refuses it.
+func TestIntroduction(t *testing.T) {
+	here, there := net.Pipe()
+	said := make(chan []byte)
+	go func() {
+		b, _ := io.ReadAll(there)
+		said <- b
+	}()
+	l := &Link{conn: here, Stream: NewStream(strings.NewReader("-NOAUTH\r\n+OK\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option\r\n"), 0, 0)}
+	err := l.introduce(Source{User: "u", Password: "p", Port: 7})
+	l.Close()
+	want := redistest.Commands("PING", "AUTH u p", "REPLCONF listening-port 7", "REPLCONF capa eof capa psync2", "REPLCONF version 9.0.0")
+	if got := string(<-said); err != nil || got != want {
+		t.Errorf("%q, %v; want %q", got, err, want)
 	}
 }
