@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -33,6 +34,9 @@ var laterDifferences = []difference{
 			return named(args, "XSETID") || hasScores(args) && slices.ContainsFunc(args, oddNumber.MatchString) ||
 				named(args, "LSET", "LINDEX", "LPOS", "LREM") && has(args, "-9223372036854775808", "9223372036854775807")
 		}},
+	{of: later, row: "a cursor behind a space", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
+		return got.Text == "ERR invalid cursor" && has(args, " 1")
+	}},
 	{of: later, row: "a negative offset of LIMIT", why: "it is not sent", avoids: func(args []string) bool {
 		return hasScores(args) && strings.Contains(strings.ToUpper(strings.Join(args, " ")), " LIMIT -")
 	}},
@@ -56,9 +60,15 @@ var laterDifferences = []difference{
 			return named(args, "SORT", "SORT_RO") && strings.HasPrefix(want.Text, "ERR One or more scores")
 		},
 		avoids: func(args []string) bool { return named(args, "SORT") && has(args, "STORE") && !has(args, "ALPHA") }},
-	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared"},
+	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared, and no value or field is given such a deadline", avoids: setsPastDeadline},
 	{of: later, row: "directives of later versions", why: "they are not asked for", avoids: func(args []string) bool {
 		return named(args, "CONFIG") && has(args, "SET-MAX-*")
+	}},
+	{of: valkey9, row: "BITCOUNT with a start and no end", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
+		return named(args, "BITCOUNT") && len(args) == 3 && got.Text == "ERR syntax error"
+	}},
+	{of: valkey9, row: "GETEX of a missing key with a wrong time", why: "it is an error there", covers: func(args []string, want, got wire.Reply) bool {
+		return named(args, "GETEX") && strings.HasPrefix(want.Text, "ERR ") && (got.Nil || strings.HasPrefix(got.Text, "WRONGTYPE"))
 	}},
 	{of: valkey9, row: "MULTI or WATCH inside MULTI", why: "they are not sent"},
 	{of: valkey9, row: "events of MSETEX", why: "it is sent without a time", avoids: func(args []string) bool {
@@ -85,7 +95,8 @@ var (
 var reworded = []string{
 	"ERR timeout is out of range", "ERR Invalid number of arguments specified for command", "ERR unknown command", "ERR Unbalanced 'xread",
 	"ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy')", "ERR member ",
-	"ERR Client names cannot", "ERR The + ID is meaningless", "ERR The command has no key arguments", "ERR syntax error, XTRIM must be called",
+	"ERR Client names cannot", "ERR Syntax error in HELLO", "ERR Invalid command specified",
+	"ERR The + ID is meaningless", "ERR The command has no key arguments", "ERR syntax error, XTRIM must be called",
 }
 
 func isReworded(args []string, want, got wire.Reply) bool {
@@ -93,6 +104,21 @@ func isReworded(args []string, want, got wire.Reply) bool {
 		return shape.same(want, got)
 	}
 	return want.Err() != nil && got.Err() != nil && slices.ContainsFunc(reworded, func(s string) bool { return strings.HasPrefix(want.Text, s) })
+}
+
+func setsPastDeadline(args []string) bool {
+	for i := 2; i < len(args); i++ {
+		isTime := has(args[i-1:i], "EXAT", "PXAT") || i == 2 && named(args, "HPEXPIREAT")
+		isSpan := has(args, "FIELDS") && (has(args[i-1:i], "EX") || i == 2 && named(args, "HEXPIRE"))
+		now := time.Now().UnixMilli()
+		if has(args[i-1:i], "EXAT") {
+			now /= 1000
+		}
+		if isTime && within(args[i], 0, now) || isSpan && within(args[i], 0, 0) {
+			return true
+		}
+	}
+	return false
 }
 
 // commonInfo is a reply of XINFO without the fields that the versions count differently, or that only some have.
