@@ -109,7 +109,8 @@ func protectingDirective(e *entry) string {
 
 func protectedReply(e *entry) resp.Value {
 	d := protectingDirective(e)
-	return resp.Error("ERR " + e.Name + " command not allowed. If the " + d + " option is set to \"local\", you can run it from a local connection, " +
+	container, _, _ := strings.Cut(e.name, "|")
+	return resp.Error("ERR " + strings.ToUpper(container) + " command not allowed. If the " + d + " option is set to \"local\", you can run it from a local connection, " +
 		"otherwise you need to set this option in the configuration file, and then restart the server.")
 }
 
@@ -117,6 +118,8 @@ func protectedReply(e *entry) resp.Value {
 func (svc *Service) refuseFollower(e *entry) resp.Value {
 	switch {
 	case !svc.node.Follows():
+		return resp.None
+	case e.name == "replicaof", e.name == "slaveof": // the only way out of a copy that has stalled
 		return resp.None
 	case svc.machine.Followed().Phase == sm.FollowCopying && e.Flags&command.Loading == 0:
 		return copyingReply

@@ -94,3 +94,13 @@ func TestAbsentOfRedis(t *testing.T) {
 	c.Want("GET a", `"5"`)
 	c.Want(`RESTORE-ASKING a 0 x`, "(error) BUSYKEY Target key name already exists.")
 }
+
+// TestErrorsThatClientsCompare: some libraries know these errors by their whole text, or by its beginning.
+func TestErrorsThatClientsCompare(t *testing.T) {
+	c := startNode(t, "--enable-module-command", "no").dial(t)
+	c.Contains("MODULE LOAD x.so", "(error) ERR MODULE command not allowed.")
+	c.Want("SET k v", "OK")
+	gone := newPrimary(t)
+	gone.Close()
+	c.Want("MIGRATE "+strings.Replace(gone.Addr().String(), ":", " ", 1)+" k 0 100", "(error) IOERR error or timeout writing to target instance")
+}

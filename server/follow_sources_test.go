@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/rdb"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -70,6 +71,19 @@ func TestAllThatRedisLogs(t *testing.T) {
 	}
 }
 
+// TestStalledCopyCanBeEnded: the group is not locked in when the primary dies during a copy.
+func TestStalledCopyCanBeEnded(t *testing.T) {
+	t.Parallel()
+	p, c, _ := following(t)
+	r := p.expect("PSYNC ? -1")
+	r.copies("REDIS0011")
+	talk.Until(t, "the copy begins", func() bool { return strings.Contains(c.Say("DBSIZE"), "LOADING") })
+	p.Close()
+	r.Close()
+	talk.Until(t, "REPLICAOF NO ONE is taken", func() bool { return c.Say("REPLICAOF NO ONE") == "OK" })
+	talk.Until(t, "a write is taken", func() bool { return c.Say("SET k v") == "OK" })
+}
+
 // TestFollowKeepsTheDatabase: a primary says SELECT neither behind its copy nor after a reconnection.
 func TestFollowKeepsTheDatabase(t *testing.T) {
 	t.Parallel()
@@ -90,6 +104,25 @@ func TestFollowKeepsTheDatabase(t *testing.T) {
 	for db, want := range []string{"(nil)", "(nil)", `"1"`, `"2"`} {
 		c.Want(fmt.Sprint("SELECT ", db), "OK")
 		c.Want("GET n", want)
+	}
+}
+
+// TestCopiesAreNotRepeatedAtOnce: each one costs the primary a fork.
+func TestCopiesAreNotRepeatedAtOnce(t *testing.T) {
+	t.Parallel()
+	p, c, replicaOf := following(t)
+	p.expect("PSYNC ? -1").copies("REDIS0014\x1c\x01k\x00")
+	talk.Until(t, "following stops", func() bool { return strings.Contains(c.Say("INFO replication"), "an array of Redis 8.8") })
+	talk.Until(t, "REPLICAOF begins anew", func() bool { return c.Say(replicaOf) == "OK" })
+	var lost time.Time
+	for range 2 {
+		r := p.expect("PSYNC ? -1")
+		r.copies("REDIS0011")
+		lost = time.Now()
+		r.Close()
+	}
+	if p.expect("PSYNC ? -1"); time.Since(lost) < 4*time.Second {
+		t.Errorf("the third copy in a row began after %v", time.Since(lost))
 	}
 }
 
