@@ -133,15 +133,18 @@ func (op BitOp) Splits() bool { return op == BitDiff || op == BitDiff1 || op == 
 // BitOp stores the result of an operation on the strings at keys in dest, and returns its length. Each string is padded with zeros to the
 // longest. An empty result deletes dest.
 func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
-	sources, n := make([][]byte, len(keys)), 0
+	sources, n := make([]Text, len(keys)), 0
 	for i, key := range keys {
-		s, _, err := tx.ReadString(key)
-		if err != nil {
+		it, ok, err := tx.str(key)
+		if tx.Looked(key, ok || err != nil); err != nil {
 			return 0, err
 		}
-		sources[i], n = s, max(n, len(s))
-		tx.work.read(len(s))
-		tx.work.more(op.scratch(len(s)) / bytesOfStep) // the result and its scratch are read again
+		if !ok {
+			continue
+		}
+		tx.work.read(it.Len)
+		tx.work.more(op.scratch(it.Len) / bytesOfStep) // the result and its scratch are read again
+		sources[i], n = tx.text(it), max(n, it.Len)
 	}
 	if n == 0 {
 		if tx.Delete(dest) {
@@ -150,7 +153,7 @@ func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 		return 0, nil
 	}
 	tx.take(op.scratch(n))
-	out := op.of(sources, n)
+	out := op.inPieces(sources, n)
 	tx.work.read(n)
 	tx.Lookup(dest) // a key past its deadline ends first
 	tx.Put(dest, mvcc.Attr{Type: mvcc.String, Hint: HintRaw}, out)
@@ -166,12 +169,11 @@ func (op BitOp) scratch(n int) int {
 	return n
 }
 
-// of returns the result of the operation. n is the length of the longest string.
-func (op BitOp) of(sources [][]byte, n int) []byte {
-	out := make([]byte, n)
+// into writes the result of the operation to out, which is zero and as long as the longest string.
+func (op BitOp) into(out []byte, sources [][]byte) {
 	if op == BitOne {
 		exactlyOne(out, sources)
-		return out
+		return
 	}
 	first, others := sources[0], sources[1:]
 	if op.Splits() {
@@ -179,7 +181,7 @@ func (op BitOp) of(sources [][]byte, n int) []byte {
 			combine(BitOr, out, s)
 		}
 		combine(op, out, first)
-		return out
+		return
 	}
 	copy(out, first)
 	if op == BitNot {
@@ -195,7 +197,6 @@ func (op BitOp) of(sources [][]byte, n int) []byte {
 			combine(op, out, s)
 		}
 	}
-	return out
 }
 
 // exactlyOne sets the bits of out that exactly one string has. out must be zero.

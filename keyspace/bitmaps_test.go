@@ -153,11 +153,31 @@ func TestBitOpOfMany(t *testing.T) {
 			BitAndOr: func(first bool, others int) bool { return first && others > 0 },
 			BitOne:   func(first bool, others int) bool { return first && others == 0 || !first && others == 1 },
 		} {
-			for i, bit := range slowBits(op.of(sources, n)) {
+			out := make([]byte, n)
+			op.into(out, sources)
+			for i, bit := range slowBits(out) {
 				if want := has(first[i] == 1, others[i]); (bit == 1) != want {
 					t.Fatalf("operation %d of %x: bit %d is %d, want %v", op, sources, i, bit, want)
 				}
 			}
+		}
+	}
+}
+
+// In pieces, each operation has the same result as on whole strings, wherever these end.
+func TestBitOpInPieces(t *testing.T) {
+	chance := rng{1}
+	for round := range 80 {
+		op, n := BitAnd+BitOp(round%8), 0
+		var texts []Text
+		var whole [][]byte
+		for len(whole) == 0 || op != BitNot && len(whole) < 2+round%3 {
+			s := bytes.Repeat([]byte{byte(chance.next()), 0, byte(chance.next())}, chance.below(textPiece))
+			texts, whole, n = append(texts, Text{plain: s}), append(whole, s), max(n, len(s))
+		}
+		want := make([]byte, n)
+		if op.into(want, whole); !bytes.Equal(op.inPieces(texts, n), want) {
+			t.Errorf("round %d: operation %d differs", round, op)
 		}
 	}
 }

@@ -33,6 +33,10 @@ func draftKey(job uint64, n int) []byte {
 // AddToDraft adds elements to a draft, and makes the draft if there is none. Accept notices if some are missing in the end.
 func (tx *Tx) AddToDraft(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
 	key := draftKey(job, n)
+	if t == mvcc.String {
+		tx.addToString(key, edits)
+		return
+	}
 	it, ok := tx.mv.Lookup(mvcc.DraftSpace, key)
 	if !ok {
 		it = tx.mv.Make(mvcc.DraftSpace, key, mvcc.Attr{Type: t, Deadline: tx.counted + draftLife})

@@ -30,6 +30,7 @@ func (s *Space) Fork(o mvcc.ForkOptions, now int64, seed uint64, stop func() boo
 		classes: s.classes, hearing: true, // other nodes may have subscribers
 	}
 	own.texts.byRow, own.texts.guests = maps.Clone(s.texts.byRow), slices.Clone(s.texts.guests)
+	o.LongStrings = s.semantics >= SemanticsOfLongStrings
 	o.Taking = func(real mvcc.View, it *mvcc.Item) {
 		l := s.Leases.Lookup(it.Lease)
 		if last := real.LastDeadline(*it); last != 0 && last <= now || it.Lease != 0 && l == nil {
@@ -111,10 +112,11 @@ func (tx *Tx) Forget() {
 	tx.lookups = Lookups{}
 }
 
-// Size returns how many elements a key has. It does not count as a look-up.
+// Size returns how many elements a key has, or for how many its string counts. It does not count as a look-up.
 func (v *View) Size(key []byte) int {
-	if it, ok := v.mv.Lookup(v.ks, key); ok && it.Type.HasElements() {
+	it, ok := v.mv.Lookup(v.ks, key)
+	if ok && it.Type.HasElements() {
 		return v.mv.Collection(it).Len()
 	}
-	return 0
+	return it.Len / BytesOfChange
 }

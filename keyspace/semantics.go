@@ -54,6 +54,9 @@ const (
 	// SemanticsOfDrafts lets large requests run beside the log: see package large.
 	SemanticsOfDrafts
 
+	// SemanticsOfLongStrings has drafts of strings, and writes a long string again less often: see mvcc.Tx.PatchLong.
+	SemanticsOfLongStrings
+
 	semanticsEnd
 )
 

@@ -13,9 +13,10 @@ import (
 // dumped returns the stream in the form for dumps and files of Redis. Its strings alias the store.
 func (c *StreamContent) dumped() *rdb.StreamValue {
 	d := &rdb.StreamValue{
-		Entries: make([]rdb.Entry, 0, c.Len()), Last: rdb.StreamID(c.LastID()), First: rdb.StreamID(c.FirstID()),
+		Last: rdb.StreamID(c.LastID()), First: rdb.StreamID(c.FirstID()),
 		MaxDeleted: rdb.StreamID(c.Deleted()), Added: c.Added(),
 	}
+	c.view.UnlockedFor(c.Len(), func() { d.Entries = make([]rdb.Entry, 0, c.Len()) })
 	c.Range(StreamID{}, StreamIDMax(), c.Len(), false, func(e *StreamEntry) {
 		d.Entries = append(d.Entries, rdb.Entry{ID: rdb.StreamID(e.ID), Pairs: slices.Clone(e.Pairs)})
 	})
@@ -31,7 +32,7 @@ func (c *StreamContent) dumped() *rdb.StreamValue {
 			out.Consumers = append(out.Consumers, rdb.Consumer{Name: m.Name, Seen: m.Seen, Active: m.Active})
 		}
 		c.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *StreamPending) bool {
-			out.Pending = append(out.Pending, rdb.Pending{
+			out.Pending = grown(out.Pending, rdb.Pending{
 				ID: rdb.StreamID(p.ID), Consumer: place[string(p.Consumer)], Delivered: p.Delivered, Deliveries: p.Deliveries,
 			})
 			return true

@@ -266,7 +266,11 @@ func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 	it = tx.stretch(key, it, offset+len(part))
 	if tx.splices(&it) {
 		tx.work.more(min(it.Len/8, offset-it.Len)) // after a gap of an eighth of its length, the string moves
-		tx.mv.Patch(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
+		if tx.Since(SemanticsOfLongStrings) {
+			tx.mv.PatchLong(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
+		} else {
+			tx.mv.Patch(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
+		}
 		return
 	}
 	b := tx.grown(it, offset+len(part))

@@ -51,6 +51,7 @@ type Logged struct {
 	Was []byte // its previous value, if it was a string or an element and ChangeReader.Old is set
 
 	now       record // the record of the change
+	drafted   bool   // the value was a draft
 	fromSpace Keyspace
 	old       Revision // revision of the superseded record
 }
@@ -250,7 +251,7 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	}
 	prior := c.prior
 	c.prior, c.last = r, rev
-	if prior.leavesDrafts() {
+	if prior.leavesDrafts() && r.attr.Type != String {
 		c.adoptions = append(c.adoptions, adoption{r.keyspace, bytes.Clone(r.key)})
 	}
 	if rev.Compare(after) <= 0 || r.ofSide() && c.copies == nil {
@@ -260,7 +261,8 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	switch r.kind {
 	case kindPut:
 		l.Kind = ChangePut
-		l.Made = r.collection == rev || prior.leavesDrafts()
+		l.drafted = prior.leavesDrafts()
+		l.Made = r.collection == rev || l.drafted && r.attr.Type != String
 		if !prior.leavesDrafts() && prior.kind == kindTombstone && prior.flags&flagMoved != 0 {
 			l.From, l.fromSpace = prior.key, prior.keyspace
 		}
@@ -448,7 +450,7 @@ func (c *ChangeReader) loadLarge(db pebble.Reader, l *Logged) (err error) {
 			return errors.Join(err, closer.Close())
 		case !errors.Is(err, pebble.ErrNotFound):
 			return err
-		case l.From == nil:
+		case l.From == nil && !l.drafted:
 			l.SameAttr = true
 			return nil
 		}

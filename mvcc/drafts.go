@@ -99,6 +99,8 @@ func (tx *Tx) Write(w *Write, draft []byte) bool {
 		return tx.Delete(ks, w.Key)
 	case w.Kind == WriteNew && w.Attr.Type == String:
 		tx.Put(ks, w.Key, w.Attr, w.Value)
+	case w.Kind == WriteDraft && w.Attr.Type == String:
+		return tx.adoptString(w, ks, draft)
 	case !w.Attr.Type.HasElements() || ks == DraftSpace:
 		return false
 	case w.Kind == WriteNew:

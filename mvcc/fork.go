@@ -6,7 +6,7 @@ import (
 )
 
 // A fork is a private store for one large request: see docs/design/large.md. It has no disk and no history, and it cannot undo a change.
-// It takes a key from the real store when the key is first looked up. A string is copied then. A collection is only held (see Hold), and is
+// It takes a key from the real store when the key is first looked up. A short string is copied then. A collection is only held (see Hold), and is
 // copied before its first change.
 
 // ErrNoFork is the panic of a fork whose request has to run on the real store.
@@ -15,7 +15,7 @@ var ErrNoFork = errors.New("the request cannot run on a fork")
 const (
 	// ForkKeysMax is how many keys a fork may use. The entry that ends its request checks and writes them all at once.
 	ForkKeysMax = 1000
-	// forkStringMax is the length of the longest string in a fork, for the same reason.
+	// forkStringMax is the length of the longest string in that entry. For longer ones see fork_strings.go.
 	forkStringMax = 512 << 10
 	// forkAhead is how far the revisions of a fork are above those of the real store, so that they differ.
 	forkAhead = 1 << 24
@@ -27,6 +27,8 @@ const (
 type ForkOptions struct {
 	Few     int // the weight of changes of one collection up to which they are noted one by one: see Edit.Weight
 	Changes int // how many changes the request is known to make at least
+
+	LongStrings bool // all members know drafts of strings
 
 	// Taking is called for each key that is taken, with the real store's lock held. It may panic with ErrNoFork.
 	Taking func(real View, it *Item)
@@ -47,6 +49,9 @@ type Fork struct {
 	known map[forkName]bool
 	colls map[uint32]*forkCollection // by handle
 	held  []Collection
+
+	strings []*lentString
+	loaded  int // bytes of their copies
 }
 
 type forkName struct {
@@ -83,7 +88,10 @@ func (f *Fork) Detach() {
 	for _, c := range f.held {
 		c.Release()
 	}
-	f.held = nil
+	for _, s := range f.strings {
+		s.Release()
+	}
+	f.held, f.strings = nil, nil
 }
 
 // Close frees the fork's memory.
@@ -114,7 +122,7 @@ func (f *Fork) take(sp *space, key []byte) uint32 {
 	if !ok {
 		return 0
 	}
-	if it.Len > forkStringMax || it.Mod.Main >= f.base {
+	if it.Mod.Main >= f.base {
 		panic(ErrNoFork)
 	}
 	f.o.Taking(real, &it)
@@ -122,6 +130,10 @@ func (f *Fork) take(sp *space, key []byte) uint32 {
 	ref, c := s.create(sp, s.hash.name(key), key)
 	s.rise(sp, c, it.Mod, it.Attr)
 	c.createMain, c.createSub, c.version = it.Create.Main, it.Create.Sub, it.Version
+	if it.Len > forkStringMax {
+		f.lendString(c, real, it)
+		return ref
+	}
 	if it.Type == String {
 		s.setValue(c, must(real.Load(it)), it.Mod)
 		return ref
@@ -240,9 +252,6 @@ func (f *Fork) NextCommand() {
 	tx := &f.Batch.tx
 	for i := range tx.changes {
 		c := &tx.changes[i]
-		if tx.s.cell(uint32(c.Ref)).valueLen > forkStringMax {
-			panic(ErrNoFork)
-		}
 		if c.Old.Type == String && tx.allowance != nil {
 			tx.allowance.left += changeCost // no past is kept
 		}

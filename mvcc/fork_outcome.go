@@ -71,7 +71,7 @@ func (o *outcome) add(was *forkKey) {
 	w := Write{Kind: WriteNew, DB: was.DB, Key: was.Key, Attr: it.Attr, Version: it.Version}
 	switch {
 	case it.Len > forkStringMax:
-		panic(ErrNoFork)
+		o.longString(&w, &it)
 	case it.Type == String:
 		w.Value = it.Value
 		o.weight += it.Len / bytesOfWeight
@@ -101,7 +101,7 @@ func (o *outcome) elements(w *Write, it *Item) {
 	}
 	s := o.f.Store
 	s.elementsOf(it.coll)
-	d := Draft{it.Type, s.View().Collection(*it)}
+	d := Draft{Type: it.Type, c: s.View().Collection(*it)}
 	// Followers of the log of changes would take the old entries of a stream for new ones.
 	if c.taken && (it.Type == Stream || d.Len() > max(c.weight*rewriteShare, rewriteFree)) {
 		panic(ErrNoFork)
@@ -110,10 +110,11 @@ func (o *outcome) elements(w *Write, it *Item) {
 	o.drafts = append(o.drafts, d)
 }
 
-// Draft is a collection of a fork that the real store gets in parts.
+// Draft is a collection or a long string of a fork that the real store gets in parts.
 type Draft struct {
-	Type Type
-	c    Collection
+	Type  Type
+	c     Collection
+	value []byte
 }
 
 // Len returns the number of elements, with those on the side of a stream.
@@ -125,13 +126,22 @@ func (d Draft) Len() int {
 }
 
 // Bytes estimates the memory of the elements.
-func (d Draft) Bytes() int64 { return d.c.Bytes() }
+func (d Draft) Bytes() int64 {
+	if d.Type == String {
+		return int64(len(d.value))
+	}
+	return d.c.Bytes()
+}
 
 // draftOrderedMax is the size up to which the fields of a hash keep the order of their revisions. Small hashes are shown in that order.
 const draftOrderedMax = 4096
 
 // Edits yields the changes that fill an empty collection. It uses one Edit again and again.
 func (d Draft) Edits(yield func(*Edit) bool) {
+	if d.Type == String {
+		d.patches(yield)
+		return
+	}
 	edit, more := Edit{Kind: EditPut}, true
 	put := func(e *Element) bool {
 		edit.Name, edit.Value, edit.Deadline = e.Name, e.Value, e.Deadline

@@ -62,3 +62,11 @@ func (p *PartHasher) longString(db uint32, it Item, pause Pause) {
 	})
 	p.h.mix(db, it, sum.Sum64())
 }
+
+// Zeros returns n zero bytes. If they are many, they take no memory until they are written to.
+func Zeros(n int) []byte {
+	if n < LongString {
+		return make([]byte, n)
+	}
+	return slab.Zeros(n)
+}

@@ -40,12 +40,29 @@ type patchUndo struct {
 // Patch puts the value that a live key has, with part written at offset. If part begins behind the end of the value, zeros fill the gap. whole
 // is the present value, as Load returned it. Patch copies part, which must not alias the value.
 func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
+	tx.patch(ks, key, a, whole, offset, part, false)
+}
+
+// PatchLong is Patch, but a long value may have patches of its own length more. So it is not written again because it was built of patches,
+// as a draft is.
+func (tx *Tx) PatchLong(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
+	tx.patch(ks, key, a, whole, offset, part, true)
+}
+
+func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte, long bool) {
 	s, rev := tx.s, tx.Revision()
 	ref, c := s.find(ks, key)
 	if c == nil || !c.live() || c.collection() || len(whole) != int(c.valueLen) {
 		panic(fmt.Sprintf("mvcc: patch of key %q of keyspace %d, which has no value of %d bytes", key, ks, len(whole)))
 	}
 	length := max(len(whole), offset+len(part))
+	if s.fork != nil && c.cold() {
+		panic(ErrNoFork)
+	}
+	most := length / patchShare
+	if long && length > forkStringMax {
+		most += length
+	}
 	cost := 2 * len(part)
 	if length > len(whole) {
 		cost += min(len(whole), growRoom*len(part)) // the average cost of copying it to a larger slot
@@ -53,7 +70,7 @@ func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 	tx.takes(1, len(key)+cost)
 	patches := int(s.patches(c)) + len(part) + patchCost
 	isFresh := c.large() && s.valueRow(c).Main == rev.Main
-	if !c.large() || patches > length/patchShare {
+	if !c.large() || patches > most {
 		value := make([]byte, length)
 		copy(value, whole)
 		copy(value[offset:], part)

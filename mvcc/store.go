@@ -184,6 +184,9 @@ func (s *Store) load(it Item) ([]byte, error) {
 	if !it.Cold {
 		return it.Value, nil
 	}
+	if s.fork != nil {
+		return s.fork.loadString(&it), nil
+	}
 	if it.Len > inlineMax {
 		b, err := readRow(s.db, 'v', it.row)
 		if err == nil && it.patches != 0 {

@@ -36,7 +36,7 @@ func (x *execution) large(tx *keyspace.Tx, op *LocalOp) error {
 	case requestPart:
 		for n := x.d.count(1); n > 0 && !x.d.bad; n-- {
 			draft, t := x.d.number(), mvcc.Type(x.d.byte())
-			if x.edits = x.d.edits(x.edits[:0]); x.d.bad || !t.HasElements() {
+			if x.edits = x.d.edits(x.edits[:0]); x.d.bad || !t.HasElements() && (t != mvcc.String || !tx.Since(keyspace.SemanticsOfLongStrings)) {
 				return errDamaged
 			}
 			tx.AddToDraft(job, draft, t, x.edits)

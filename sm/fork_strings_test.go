@@ -1,0 +1,40 @@
+package sm
+
+import (
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// Long strings that a fork makes equal those that apply makes: in memory, in the log of changes, and on disk.
+func TestLongStringsOnForks(t *testing.T) {
+	fill := []string{"SET a " + strings.Repeat("abcdefg", 90_000), "SETRANGE b 700001 x", "SETRANGE b 4090 0123456789", "SET c xyz"}
+	got, want := newForkRig(newReplica(t), fill...), newForkRig(newReplica(t), fill...)
+	for _, line := range []string{
+		"BITOP NOT out b", "BITOP AND out a b", "BITOP AND out a none c", "BITOP XOR out out c none a", "BITOP ONE out a b c", "BITOP DIFF1 out c a b",
+		"COPY b out REPLACE", "COPY a out REPLACE",
+	} {
+		store, drafts := got.m.Space().Store, got.drafts
+		before := store.Revision()
+		if reply := got.beside(AppendCommand(nil, 0, words(line)), true); reply != want.do(line) || got.drafts != drafts+1 || got.draftsLeft() > 0 {
+			t.Fatalf("%s = %q, with %d drafts, of which %d are left", line, reply, got.drafts-drafts, got.draftsLeft())
+		}
+		var logged []byte
+		reader := mvcc.ChangeReader{Store: store}
+		_, err := reader.Read(mvcc.Revision{Main: before, Sub: math.MaxUint32}, 1000, 1<<30, func(l *mvcc.Logged) error {
+			logged = resp.AppendBulk(logged, l.Value) // it is read from disk
+			return nil
+		})
+		if value := want.do("GET out"); got.do("GET out") != value || string(logged) != value || err != nil {
+			t.Errorf("%s: another value, or %d bytes in the log of changes for %d: %v", line, len(logged), len(value), err)
+		}
+	}
+	for _, line := range []string{"SETBIT out 9 0", "RENAME a moved", "EXPIRE b 100"} {
+		if got.prepare(AppendCommand(nil, 0, words(line))) != nil {
+			t.Errorf("%s runs on a fork, though it is quick in apply", line)
+		}
+	}
+}
