@@ -76,6 +76,9 @@ func TestLongReadsKeepTheirPlace(t *testing.T) {
 	if got := pipelined(t, c, script)[0].Elems; !sameReply(got[0], want[0]) || !sameReply(got[1], want[12]) {
 		t.Error("a script gets other replies")
 	}
+	if got := pipelined(t, c, []string{"SET small x", "GETEX bits EX 999", "GETEX small EX 999"}); !sameReply(got[1], want[9]) || got[2].Text != "x" {
+		t.Error("writes have other replies")
+	}
 	riding := pipelined(t, c, []string{"SET small x"}, reads, changes)[1:]
 	exec := pipelined(t, c, []string{"MULTI"}, fill, reads, changes, []string{"EXEC"})
 	for i, line := range reads {

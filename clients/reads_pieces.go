@@ -15,17 +15,24 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 		}
 		s.readDone(op, resp.Joined(parts...))
 	default:
-		s.long.Give(s.out)
-		s.out = nil
 		for _, piece := range reply[:last] {
-			s.long.Give(piece)
 			op.given += len(piece)
 		}
-		s.window.replied(s.long.Len())
-		s.checkOutput()
-		s.measure()
-		s.readDone(op, resp.Raw(reply[last]))
+		s.readDone(op, resp.Raw(s.takeLong(reply)))
 	}
+}
+
+// takeLong puts the pieces of a reply behind the session's output, and returns the last one for the caller to append. It may close the session.
+func (s *Session) takeLong(reply [][]byte) (last []byte) {
+	s.long.Give(s.out)
+	s.out = nil
+	for _, piece := range reply[:len(reply)-1] {
+		s.long.Give(piece)
+	}
+	s.window.replied(s.long.Len())
+	s.checkOutput()
+	s.measure()
+	return reply[len(reply)-1]
 }
 
 // sendLong hands n bytes of long replies to the transport.

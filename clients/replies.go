@@ -127,7 +127,7 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 	s.takeReply(reply, op.Rev, mute)
 }
 
-// takeReply takes one reply of a batch.
+// takeReply takes one reply of a batch. It keeps a long one without a copy.
 func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 	s.pendingWrites--
 	if rev > s.lastRev {
@@ -143,6 +143,11 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 		}
 		if len(reply) > 0 && reply[0] == '-' && s.overflows(bytes.TrimSpace(reply[1:])) {
 			return
+		}
+		if len(reply) >= sm.OwnReply {
+			if reply = s.takeLong(resp.Raw(reply).Pieces(s.proto)); s.closed {
+				return
+			}
 		}
 		s.out = append(s.room(), reply...)
 		s.replied(len(reply))

@@ -12,6 +12,9 @@ const (
 	localBytesKeepMax = 1 << 20  // bytes of replies, and of the arena
 )
 
+// OwnReply is the length from which the receiver of a reply may keep its part of Local.Out, since Reset does not use so long a buffer again.
+const OwnReply = 2 * localBytesKeepMax
+
 // OpKind is the kind of an op of a Local.
 type OpKind uint8
 

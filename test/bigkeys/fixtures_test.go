@@ -32,7 +32,8 @@ var fixtures = map[string]fixture{
 		return []string{fmt.Sprintf("10.%03d", i%1000), fmt.Sprintf("50.%03d", i/1000), member(i)}
 	}},
 	"stream": {"XADD", 1, 1, func(i int) []string { return []string{strconv.Itoa(i) + "-1", "field", member(i)} }},
-	"bits":   {"APPEND", 1, 1000, func(int) []string { return []string{strings.Repeat("\xff", 128_000)} }},
+	"bits":   {"APPEND", 1, 1000, func(int) []string { return []string{strings.Repeat("01234567", 16_000)} }},
+	"ones":   {"APPEND", 1, 1000, func(int) []string { return []string{strings.Repeat("\xff", 128_000)} }},
 	"text":   {"APPEND", 1, 1000, func(i int) []string { return []string{member(i)} }},
 	"keys":   {"MSET", perFill, 1, func(i int) []string { return []string{"k" + strconv.Itoa(i), member(i)} }},
 }

@@ -15,7 +15,7 @@ func (f *Forest) blobRefs(ref slab.Ref) *uint32 { return (*uint32)(f.blobs.Point
 
 // blob returns the n bytes of a blob.
 func (f *Forest) blob(ref slab.Ref, n int) []byte {
-	return unsafe.Slice((*byte)(unsafe.Add(f.blobs.Pointer(ref), blobHead)), n)
+	return unsafe.Slice((*byte)(unsafe.Add(f.blobs.Shared(ref), blobHead)), n)
 }
 
 // addBlob copies a string into a new one.

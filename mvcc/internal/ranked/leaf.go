@@ -104,7 +104,7 @@ func (b leaf) base(l Layout) (from base) {
 
 // leaf returns the slot of a reference, in its full size.
 func (f *Forest) leaf(ref uint32) leaf {
-	p := f.leaves.Pointer(slab.Ref(ref))
+	p := f.leaves.Shared(slab.Ref(ref))
 	return unsafe.Slice((*byte)(p), int(*(*uint16)(unsafe.Add(p, 10))&^7))
 }
 

@@ -11,7 +11,7 @@
 //
 // A slab does not know the users of its slots. A slot that is freed too early soon belongs to something else. Nothing here is safe for concurrent
 // use, but any number of goroutines may read slots (Bytes, Pointer) while nobody allocates or frees. A slot that stays in use may be read at
-// any time.
+// any time, by Shared.
 package slab
 
 import (
@@ -82,7 +82,7 @@ type chunk struct {
 type Arena struct {
 	o      Options
 	chunks []chunk                 // number 0 is never used
-	shown  atomic.Pointer[[]chunk] // chunks in its whole capacity, for Pointer, which may run while chunks grows
+	shown  atomic.Pointer[[]chunk] // chunks in its whole capacity, for Shared, which may run while chunks grows
 	spare  []uint32                // numbers of chunks given back
 	room   [classes]uint32
 	empty  [classes]uint32 // the one empty chunk kept; it is in the room list too
@@ -199,6 +199,11 @@ func (a *Arena) giveBack(id uint32) {
 
 // Pointer returns the address of a slot. It is good until the slot is freed.
 func (a *Arena) Pointer(r Ref) unsafe.Pointer {
+	return unsafe.Add(a.chunks[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
+}
+
+// Shared is Pointer for a goroutine that may run beside Alloc and Free of other slots. It takes one more load.
+func (a *Arena) Shared(r Ref) unsafe.Pointer {
 	return unsafe.Add((*a.shown.Load())[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
 }
 
