@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -15,58 +14,18 @@ import (
 
 const pollEvery = 10 * time.Millisecond
 
-// readers lets all reads that arrive while one question to the other members is under way share the next one.
-type readers struct {
-	mu     sync.Mutex
-	asking bool
-	next   *question // not asked yet; nil if no read waits for it
-}
-
-type question struct {
-	answered chan struct{}
-	err      error
-}
-
 // awaitCurrent returns when this node has applied everything that was committed before the call.
 func (s *Service) awaitCurrent(ctx context.Context) error {
 	if s.o.Replica.ReadsAtOnce() {
 		return nil
 	}
-	r := &s.readers
-	r.mu.Lock()
-	if r.next == nil {
-		r.next = &question{answered: make(chan struct{})}
-	}
-	q, first := r.next, !r.asking
-	r.asking = true
-	r.mu.Unlock()
-	if first {
-		s.askNext()
-	}
+	q := s.readers.join()
 	select {
 	case <-q.answered:
 		return q.err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-}
-
-func (s *Service) askNext() {
-	r := &s.readers
-	r.mu.Lock()
-	q := r.next
-	r.next, r.asking = nil, q != nil
-	r.mu.Unlock()
-	if q == nil {
-		return
-	}
-	s.o.Replica.ReadIndex(func(err error) {
-		if err != nil {
-			q.err = rpctypes.ErrGRPCTimeout
-		}
-		close(q.answered)
-		s.askNext()
-	})
 }
 
 // newest returns the newest revision, and the oldest that clients may ask for. Redis' clients see the changes of a batch while it is applied, but

@@ -110,6 +110,7 @@ func Open(o Options, attach func(*Service)) error {
 	}
 	s.life, s.end = context.WithCancelCause(context.Background())
 	s.led.Store(&s.life)
+	s.readers.ask = o.Replica.ReadIndex
 	s.feed = watches.NewFeed(watches.Options{
 		Machine: o.Machine, Database: s.db, Header: s.header, Durable: s.awaitDurable, FragmentBytes: s.requestMax,
 		ProgressEvery: time.Duration(view.Int("etcd-progress-interval")) * time.Millisecond,
