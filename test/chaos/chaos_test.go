@@ -328,7 +328,9 @@ func (tr *trial) addPlace(i int) error {
 		n.Args = []string{"--bind", n.Host, "--raft-bind", n.Host}
 	}
 	port, err := process.FreePort()
-	n.Args = append(n.Args, "--etcd-port", strconv.Itoa(port), "--etcd-progress-interval", "200")
+	if !*sharded {
+		n.Args = append(n.Args, "--etcd-port", strconv.Itoa(port), "--etcd-progress-interval", "200")
+	}
 	return err
 }
 

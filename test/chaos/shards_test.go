@@ -53,8 +53,8 @@ func (tr *trial) addShard() {
 	if err := errors.Join(err, second.fetch(secondTag, secondSlot)); err != nil {
 		tr.Fatal(err)
 	}
-	// Shards have no leases, and each has a log of changes of its own.
-	tr.works = slices.DeleteFunc(tr.works, func(w workload) bool { return w.name == leases().name || w.name == followers().name })
+	// Shards have neither leases nor etcd's clients, and each has a log of changes of its own.
+	tr.works = slices.DeleteFunc(tr.works, func(w workload) bool { return named(w.name, "leases,etcd,followers") })
 }
 
 // fetch returns when this group serves a slot.
