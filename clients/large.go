@@ -45,7 +45,8 @@ func (st *largeState) waits(pendingWrites int) bool {
 // waitsForLarge chooses the way of a command, and reports whether it has to wait first.
 func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	st, few := &s.large, s.svc.limits.Load().Few
-	st.way = 0
+	passes := st.passes
+	st.way, st.passes = 0, false
 	var ops []queued
 	switch {
 	case s.multi == nil && e.Write != nil && (e.large != 0 || len(args) > few || s.svc.holds.Any()):
@@ -58,10 +59,9 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	if !s.authenticated {
 		return false
 	}
-	if st.held = !st.passes && s.svc.holds.Any() && slices.ContainsFunc(ops, s.delayed); st.held {
+	if st.held = !passes && s.svc.holds.Any() && slices.ContainsFunc(ops, s.delayed); st.held {
 		return true
 	}
-	st.passes = false
 	way, kind := s.wayOf(ops, few)
 	pipelined := way == large.Trial && (s.pendingWrites > 0 || !st.last)
 	if way == 0 || pipelined && !s.likelyLarge(ops, few) || !s.refusal().IsNone() || s.svc.machine.Semantics() < uint64(keyspace.SemanticsOfDrafts) {

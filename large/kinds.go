@@ -24,7 +24,7 @@ const (
 // KindOf returns the kind of a command, or 0 if only many arguments make it large.
 func KindOf(s *command.Spec) Kind {
 	switch {
-	case s.Write == nil:
+	case s.Write == nil, s.Keys.None(): // FUNCTION RESTORE has the name RESTORE too
 		return 0
 	case s.RunsScript():
 		return Script
