@@ -55,7 +55,7 @@ func (s *Session) steer(t *slot.Table, e *entry, args [][]byte) fate {
 	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.upstream || s.user() == s.svc.users.Shards):
 		s.reply(s.actFor(t, args[3]))
 		return answered
-	case s.svc.forwards && !s.sharding.upstream && e.name != "ssubscribe":
+	case s.svc.forwards && !s.sharding.upstream && e.name != "ssubscribe" && s.loop != s.svc.net.inside: // the console shows the keys of this shard
 		return s.forward(t, n, e, args)
 	case n == slot.None || t.Serves(n):
 		return goesOn
