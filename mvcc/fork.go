@@ -135,10 +135,10 @@ func (f *Fork) take(sp *space, key []byte) uint32 {
 		return ref
 	}
 	if it.Type == String {
-		s.setValue(c, must(real.Load(it)), it.Mod)
+		s.setValue(c, orNoFork(real.Load(it)), it.Mod)
 		return ref
 	}
-	lent := must(real.Hold(it, noPause))
+	lent := orNoFork(real.Hold(it, noPause))
 	handle := s.newCollection(it.Type, lent.ID)
 	s.collection(handle).flags |= collLent
 	f.held, f.colls[handle] = append(f.held, lent), &forkCollection{taken: true, lent: lent}
@@ -149,8 +149,8 @@ func (f *Fork) take(sp *space, key []byte) uint32 {
 // noPause is the Pause of a reader that walks without the lock anyway.
 func noPause() (resume func()) { return func() {} }
 
-// must leaves errors of the disk to the real store.
-func must[T any](v T, err error) T {
+// orNoFork leaves errors of the disk to the real store.
+func orNoFork[T any](v T, err error) T {
 	if err != nil {
 		panic(ErrNoFork)
 	}
@@ -176,7 +176,7 @@ func (f *Fork) copyLent(handle uint32, k *collection) {
 	k.volatile = uint32(lent.Volatile)
 	lent.Ascend(0, func(e *Element) bool {
 		own := *e
-		own.Value, own.Cold = must(lent.Load(e)), 0
+		own.Value, own.Cold = orNoFork(lent.Load(e)), 0
 		s.forest.Put(&k.root, &own)
 		return true
 	})

@@ -25,7 +25,7 @@ type lentString struct {
 func (f *Fork) lendString(c *cell, real View, it Item) {
 	value := &lentString{}
 	if it.Cold {
-		f.real.Pause().during(func() { value.whole = must(real.Load(it)) })
+		f.real.Pause().during(func() { value.whole = orNoFork(real.Load(it)) })
 		value.HeldValue = &HeldValue{value: value.whole}
 	} else {
 		value.HeldValue = real.HoldValue(it)
