@@ -100,3 +100,20 @@ func TestTooFewForTheFirstClient(t *testing.T) {
 		next.gets(`["a" "v"]`)
 	}
 }
+
+// TestTryInVainKeepsTheSeat: the line has moved on to the second client while the first was tried. The first names its key twice, and counts once.
+func TestTryInVainKeepsTheSeat(t *testing.T) {
+	var w waiters
+	s := &Session{loop: &loop{}}
+	first := &waiter{s: s, keys: []string{"a", "a"}, least: 1, most: 1}
+	second := &waiter{s: s, keys: []string{"a"}, least: 1, most: 1}
+	w.list(first)
+	w.list(second)
+	id := first.lineOf("a")
+	for range 2 {
+		if tries := w.ready(nil, id, 1); len(tries) != 1 || tries[0].b != first || w.lines[id].next() != second {
+			t.Fatalf("one element makes the tries %v, want one of the first client", tries)
+		}
+		w.list(first) // the try found nothing
+	}
+}
