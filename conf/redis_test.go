@@ -123,7 +123,7 @@ func TestDefaultsLikeRedis(t *testing.T) {
 	}
 	theirs := r.get("*")
 	own := make(map[string]bool)
-	for _, d := range redoubtDirectives() {
+	for _, d := range slices.Concat(redoubtDirectives(), etcdDirectives()) {
 		own[d.Name] = true
 	}
 	for name := range ours {
@@ -162,7 +162,7 @@ func TestChangeLikeRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	own := make(map[string]bool)
-	for _, d := range redoubtDirectives() {
+	for _, d := range slices.Concat(redoubtDirectives(), etcdDirectives()) {
 		own[d.Name] = true
 	}
 	for _, d := range Directives() {
@@ -238,7 +238,7 @@ func TestChangeSeveralLikeRedis(t *testing.T) {
 func TestGetLikeRedis(t *testing.T) {
 	r := startRedis(t)
 	own := make(map[string]bool)
-	for _, d := range redoubtDirectives() {
+	for _, d := range slices.Concat(redoubtDirectives(), etcdDirectives()) {
 		own[d.Name] = true
 	}
 	for _, words := range []string{"*", "max*", "MAX*", "MaxMemory", "slaveof", "*of", "maxmemory maxmemory* bind *of", "maxmemory MAXMEMORY", "m[a-b]x*",
