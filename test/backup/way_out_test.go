@@ -20,7 +20,7 @@ func TestWayOut(t *testing.T) {
 	group := []*node{a, start(t, "", "--join", a.Addr), start(t, "", "--join", a.Addr)}
 	a.eventually("WAIT 2 1", "(integer) 2")
 	fill(a)
-	a.want("CONFIG SET script-steps-max 1000000000000000", "OK")
+	a.want("CONFIG SET script-steps-max 1000000000000000 large-request-changes 0", "OK") // without a limit, and not beside the log
 	c, err := wire.Dial(a.Addr, askMax)
 	if err != nil {
 		t.Fatal(err)
