@@ -219,12 +219,12 @@ func (i *importing) send(c redisdir.Command) error {
 	if i.follows {
 		i.place++
 		i.node.proposeFollowed(size+requestHead, 1, i.place-1, i.place, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, func(reply []byte, failed bool) {
-			i.leave(size, settledError(reply, failed)) // the error already names the command
+			i.leave(size, errorOf(reply, failed)) // the error already names the command
 		})
 		return nil
 	}
 	i.node.Submit(sm.OriginImport, uint32(c.DB), c.Args, func(reply []byte, failed bool) {
-		err := settledError(reply, failed)
+		err := errorOf(reply, failed)
 		if err != nil && !failed {
 			err = fmt.Errorf("%.40q of the key %.100q: %w", c.Args[0], c.Args[min(1, len(c.Args)-1)], err)
 		}

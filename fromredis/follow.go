@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/fromredis/internal/redisrepl"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
@@ -93,7 +94,7 @@ func (n *Intake) considerConf(now *sm.Followed, leads bool) {
 		n.first.Store(nil)
 		n.told = true
 	case first != nil && leads && n.machine.Semantics() >= uint64(keyspace.SemanticsOfFollowing):
-		if err := n.Begin(*first); err != nil && !errors.Is(err, ErrNotSettled) {
+		if err := n.Begin(*first); err != nil && !errors.Is(err, commit.ErrUndecided) {
 			n.Log.Error("The server of replicaof is not followed", "server", *first, "err", err)
 			n.first.Store(nil)
 			n.told = true

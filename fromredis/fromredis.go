@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -26,13 +27,10 @@ type Options struct {
 	Table  *command.Table // finds the commands that imported data may contain
 	Memory int64          // bytes that the node may use; 0 if that is not known
 	// Submit proposes a command for the database db. origin is the name under which its changes are recorded. done must not block.
-	Submit func(origin string, db uint32, args [][]byte, done Settled)
+	Submit func(origin string, db uint32, args [][]byte, done commit.Decided)
 	// Propose adds a request to the next batch. appendTo appends the request, which has about size bytes, to the batch. done must not block.
-	Propose func(size int, appendTo func(batch []byte) []byte, done Settled)
+	Propose func(size int, appendTo func(batch []byte) []byte, done commit.Decided)
 }
-
-// Settled is called with the outcome of a request. reply is its reply. If failed is true, it is unknown whether the request was applied.
-type Settled func(reply []byte, failed bool)
 
 // Intake imports the data of a redis-server on this node, or follows a running redis-server while this node leads the group.
 type Intake struct {
@@ -48,14 +46,11 @@ func New(o Options) *Intake { return &Intake{Options: o} }
 // Join gives the Intake the state machine of the node. It must be called before the machine applies any entry.
 func (n *Intake) Join(machine *sm.Machine) { n.machine = machine }
 
-// ErrNotSettled means that it is unknown whether a request was applied.
-var ErrNotSettled = errors.New("fromredis: request was not settled")
-
-// settledError returns the error of a request from the arguments of Settled: ErrNotSettled, the error reply, or nil.
-func settledError(reply []byte, failed bool) error {
+// errorOf returns the error of a request from the arguments of commit.Decided: commit.ErrUndecided, the error reply, or nil.
+func errorOf(reply []byte, failed bool) error {
 	switch {
 	case failed:
-		return ErrNotSettled
+		return commit.ErrUndecided
 	case len(reply) > 0 && reply[0] == '-':
 		return errors.New(oneLine(string(reply[1:])))
 	}
@@ -68,7 +63,7 @@ func oneLine(text string) string { return strings.Join(strings.Fields(text), " "
 func (n *Intake) ask(args ...[]byte) (reply string, err error) {
 	done := make(chan struct{})
 	n.Submit("", 0, args, func(b []byte, failed bool) {
-		reply, err = string(b), settledError(b, failed)
+		reply, err = string(b), errorOf(b, failed)
 		close(done)
 	})
 	<-done
@@ -90,7 +85,7 @@ const requestHead = 64
 
 // proposeFollowed proposes the commands between two places of the followed stream or file. They are applied only if the state is exactly at from. Afterwards
 // it is at to.
-func (n *Intake) proposeFollowed(size int, run, from, to uint64, db uint32, ops []sm.Op, done Settled) {
+func (n *Intake) proposeFollowed(size int, run, from, to uint64, db uint32, ops []sm.Op, done commit.Decided) {
 	n.Propose(size, func(batch []byte) []byte { return sm.AppendFollowed(batch, run, from, to, db, ops) }, done)
 }
 
@@ -119,28 +114,28 @@ func (n *Intake) renames() redisdir.Renames {
 	return renames
 }
 
-// underWay limits the total size of the requests that were proposed and are not settled yet.
+// underWay limits the total size of the requests that were proposed and are not decided yet.
 type underWay struct {
 	mu      sync.Mutex
-	settled sync.Cond // signaled when bytes decreases or err is set
+	decided sync.Cond // signaled when bytes decreases or err is set
 	bytes   int
 	err     error // the first error of a request
 }
 
-func (u *underWay) begin() { u.settled.L = &u.mu }
+func (u *underWay) begin() { u.decided.L = &u.mu }
 
 // enter waits until there is room for a request of the given size, or until an earlier request has failed. It returns the error of that earlier request.
 func (u *underWay) enter(size int) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for u.bytes > importBytesMax && u.err == nil {
-		u.settled.Wait()
+		u.decided.Wait()
 	}
 	u.bytes += size
 	return u.err
 }
 
-// leave notes that a request is settled. It does not block.
+// leave notes that a request is decided. It does not block.
 func (u *underWay) leave(size int, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -148,7 +143,7 @@ func (u *underWay) leave(size int, err error) {
 	if u.err == nil {
 		u.err = err
 	}
-	u.settled.Signal()
+	u.decided.Signal()
 }
 
 // wait returns nil when all requests are applied and durable. If a request fails, it returns the first error without waiting for the others.
@@ -156,7 +151,7 @@ func (u *underWay) wait() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for u.bytes > 0 && u.err == nil {
-		u.settled.Wait()
+		u.decided.Wait()
 	}
 	return u.err
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/fromredis/internal/redisrepl"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/sm"
@@ -176,15 +177,15 @@ func (l *followLink) propose(to uint64, db uint32, ops []sm.Op, asks bool) error
 		return err
 	}
 	l.node.proposeFollowed(size, l.run, l.place, to, db, ops, func(reply []byte, failed bool) {
-		l.settle(size, settledError(reply, failed), asks)
+		l.noteOutcome(size, errorOf(reply, failed), asks)
 	})
 	l.place = to
 	return nil
 }
 
-// settle notes the outcome of a request, and closes the link if the request has failed. It does not block.
-func (l *followLink) settle(size int, err error, asks bool) {
-	if err != nil && !errors.Is(err, ErrNotSettled) {
+// noteOutcome notes the outcome of a request, and closes the link if the request has failed. It does not block.
+func (l *followLink) noteOutcome(size int, err error, asks bool) {
+	if err != nil && !errors.Is(err, commit.ErrUndecided) {
 		if strings.HasPrefix(err.Error(), "OVERTAKEN") {
 			err = errOvertaken
 		} else {

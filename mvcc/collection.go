@@ -216,7 +216,7 @@ func (k *collection) older(p *elementPast) uint32 {
 // The row of the newest such change stays, even if it is a deletion. A start may find no other row that tells the key's mod revision and
 // version.
 func (k *collection) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
-	if k.base().Compare(to) > 0 { // a start has settled a newer change before
+	if k.base().Compare(to) > 0 { // a start has made a newer change the base
 		if deletes {
 			return to
 		}

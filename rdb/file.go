@@ -84,7 +84,7 @@ func ReadFile(r io.Reader, visit Visitor) error { return ReadFileWithin(FileLimi
 // ReadFileWithin is ReadFile for input that may have no end. A key that exceeds the limits ends the reading with ErrLimit.
 func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
 	s := &source{file: bufio.NewReaderSize(r, 64<<10), expands: math.MaxUint64, items: math.MaxUint64, budget: budget{limits: limits}}
-	defer s.settle()
+	defer s.advance()
 	version, err := readHead(s)
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func readEnd(s *source, version int) error {
 	if version < versionChecksum {
 		return nil
 	}
-	s.settle()
+	s.advance()
 	got := s.sum
 	want, err := s.fixed()
 	if err == nil && want != 0 && want != got {

@@ -15,7 +15,7 @@ func corrupt(format string, args ...any) error {
 
 // source returns the bytes of a payload or a file in order. After an error of a file every call fails.
 //
-// For a file, b is the unread part of the bufio.Reader's buffer. So most parts are read in place, and the checksum is computed for many of them at once. settle
+// For a file, b is the unread part of the bufio.Reader's buffer. So most parts are read in place, and the checksum is computed for many of them at once. advance
 // then moves the reader forward.
 type source struct {
 	b    []byte        // the rest of a payload, or of seen
@@ -34,8 +34,8 @@ type source struct {
 // fileChunk is how much memory is allocated for a length in a file before its bytes have been read.
 const fileChunk = 1 << 20
 
-// settle moves the reader of a file past the bytes that were taken, and adds them to the checksum.
-func (s *source) settle() {
+// advance moves the reader of a file past the bytes that were taken, and adds them to the checksum.
+func (s *source) advance() {
 	taken := s.seen[:len(s.seen)-len(s.b)]
 	s.sum = checksum(s.sum, taken)
 	_, _ = s.file.Discard(len(taken)) // they are in its buffer
@@ -47,7 +47,7 @@ func (s *source) fill(n int) error {
 	if s.err != nil {
 		return s.err
 	}
-	s.settle()
+	s.advance()
 	if _, err := s.file.Peek(n); err != nil {
 		return s.fail(err)
 	}
@@ -92,7 +92,7 @@ func (s *source) read(n uint64) (out []byte, err error) {
 	if n > 1<<62 {
 		return nil, corrupt("a string of a file has %d bytes", n)
 	}
-	s.settle()
+	s.advance()
 	if n <= fileChunk {
 		out = make([]byte, n)
 		_, err = io.ReadFull(s.file, out)

@@ -22,10 +22,8 @@ import (
 func (srv *Server) newIntake() *fromredis.Intake {
 	return fromredis.New(fromredis.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.clients.Table(), Memory: srv.memory,
-		Submit: func(origin string, db uint32, args [][]byte, done fromredis.Settled) {
-			srv.writer.SubmitFor(origin, db, args, done)
-		},
-		Propose: func(size int, appendTo func([]byte) []byte, done fromredis.Settled) {
+		Submit: srv.writer.SubmitFor,
+		Propose: func(size int, appendTo func([]byte) []byte, done commit.Decided) {
 			srv.writer.SubmitEncoded("", size, appendTo, done)
 		},
 	})
@@ -76,7 +74,7 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 
 // internalReply returns the error reply to a client's command for which the server proposed a request of its own, and that request failed.
 func internalReply(err error) resp.Value {
-	if errors.Is(err, fromredis.ErrNotSettled) {
+	if errors.Is(err, commit.ErrUndecided) {
 		return commit.OutcomeUnknown
 	}
 	return resp.Error(err.Error())

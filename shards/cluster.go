@@ -97,7 +97,7 @@ func New(o Options) *Cluster {
 		{what: "ask the other shards", run: c.survey},
 		{what: "note what other shards say", leader: true, run: c.noteNews},
 		{what: "fetch slots", leader: true, run: c.fetch},
-		{what: "learn whether given slots were taken", leader: true, run: c.settle},
+		{what: "learn whether given slots were taken", leader: true, run: c.endGift},
 		{what: "remove keys that have moved away", leader: true, doubted: true, run: c.sweep},
 		{what: "copy users, functions and directives", leader: true, run: c.followCommon},
 		{what: "empty a shard that is leaving", leader: true, run: c.drain},

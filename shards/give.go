@@ -73,8 +73,8 @@ func (c *Cluster) Held() uint64 {
 	return held
 }
 
-// settle ends a gift whose target has fallen silent. Only the target's log can say whether the slots were taken.
-func (c *Cluster) settle(t *slot.Table) error {
+// endGift ends a gift whose target has fallen silent. Only the target's log can say whether the slots were taken.
+func (c *Cluster) endGift(t *slot.Table) error {
 	out := t.Out
 	if out == nil || !c.overdue(out) {
 		return nil

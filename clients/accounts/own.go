@@ -88,7 +88,7 @@ func (u *Users) Review(makesKey bool, run func(func())) {
 			})
 		}
 		if err != nil {
-			u.Log.Warn("The cluster's users are not settled yet; this node tries again", "err", err)
+			u.Log.Warn("The cluster's users are not decided yet; this node tries again", "err", err)
 		}
 	})
 }

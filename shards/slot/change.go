@@ -82,7 +82,7 @@ const (
 var (
 	// ErrOutdated means that the table is not as the proposer saw it.
 	ErrOutdated = errors.New("the slots have changed meanwhile")
-	// ErrGiving means that the source can give the slots when its last gift is settled.
+	// ErrGiving means that the source can give the slots when its last gift has ended.
 	ErrGiving = errors.New("the shard is giving other slots away")
 	// ErrAlone means that there is no table.
 	ErrAlone = errors.New("this group is no shard of a cluster: RAFT SHARD ADD makes it one")

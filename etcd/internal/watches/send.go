@@ -156,39 +156,39 @@ func (s *stream) deliver(d delivery) error {
 	return nil
 }
 
-// settle sends all that is queued. It returns a revision, and the watches that now have exactly the events up to it. A client that is told
+// flush sends all that is queued. It returns a revision, and the watches that now have exactly the events up to it. A client that is told
 // such a revision goes on behind it when it connects again.
-func (s *stream) settle() (rev uint64, settled []*watch, err error) {
+func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	s.f.mu.Lock()
 	s.f.step()
 	rev = s.f.at.Load()
 	queue := s.take()
 	for _, w := range s.watches {
 		if s.f.joined.has(w) && w.next <= rev+1 {
-			settled = append(settled, w)
+			current = append(current, w)
 		}
 	}
 	s.f.mu.Unlock()
 	if err := s.f.o.Durable(); err != nil {
 		return 0, nil, err
 	}
-	return rev, settled, s.send(queue)
+	return rev, current, s.send(queue)
 }
 
 // answerProgress tells one revision for all watches. If one of them begins in the future there is none, and the request is dropped, as in etcd.
 func (s *stream) answerProgress() error {
 	all := len(s.watches)
-	rev, settled, err := s.settle()
+	rev, current, err := s.flush()
 	switch newest := s.f.newest(); {
 	case err != nil:
 		return err
 	case newest == 0:
 		return errNoState
-	case rev < s.asked || s.behind.len > 0 || len(settled) < all && rev < newest:
+	case rev < s.asked || s.behind.len > 0 || len(current) < all && rev < newest:
 		signal(s.wake)
 		return nil
 	}
-	if s.asked = 0; len(settled) < all {
+	if s.asked = 0; len(current) < all {
 		return nil
 	}
 	return s.client.Send(&pb.WatchResponse{Header: s.f.o.Header(rev), WatchId: noWatch})
@@ -196,8 +196,8 @@ func (s *stream) answerProgress() error {
 
 // notify tells the revision to the watches that have asked for that, and had no event since the last time.
 func (s *stream) notify() error {
-	rev, settled, err := s.settle()
-	for _, w := range settled {
+	rev, current, err := s.flush()
+	for _, w := range current {
 		if err == nil && w.notify && !w.busy && !w.ended {
 			err = s.client.Send(&pb.WatchResponse{Header: s.f.o.Header(rev), WatchId: w.id})
 		}
