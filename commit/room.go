@@ -27,8 +27,9 @@ const (
 	shedSteps    = 256
 	shedPerWrite = 4
 	shedHaste    = 8       // shedHastily frees one version for this many that wait, since a key with many elements leaves many at once
+	shedExcess   = 32      // or one for this many bytes above the limit, which is about the size of a small element
 	shedHasteMin = 8192    // shedHastily may always free this many; that takes a few milliseconds of apply
-	shedPerBytes = 4       // after a large write it may free one for this many bytes written, since they may have made an element
+	shedPerBytes = 2       // after a large write it may free one for this many bytes written, since they may have made an element
 	shedHasteMax = 1 << 16 // it never frees more than this
 )
 
@@ -258,8 +259,9 @@ func (w *Writer) MakeRoom(c *Claim, writes int) (f Front) {
 	}
 	r.left.Store(-over)
 	if r.shed {
-		if garbage := shedHistory(&f, space.Store, m.Past, m.Used+r.inFlight.Load()-limit, limit); garbage > 0 {
-			f.add(0, CompactStep(shedSteps+shedPerWrite*(writes+len(c.victims))+shedHastily(garbage, written)))
+		excess := m.Used + r.inFlight.Load() - limit
+		if garbage := shedHistory(&f, space.Store, m.Past, excess, limit); garbage > 0 {
+			f.add(0, CompactStep(shedSteps+shedPerWrite*(writes+len(c.victims))+shedHastily(garbage, excess, written)))
 		}
 	}
 	f.evict(c.victims)
@@ -286,9 +288,11 @@ func shedHistory(f *Front, store *mvcc.Store, past, over, limit int64) (garbage 
 	return garbage
 }
 
-// shedHastily returns how many versions to free in addition, given the number of compacted versions that wait and the bytes that the turn writes.
-func shedHastily(garbage, written int64) int {
-	return int(min(garbage/shedHaste, max(shedHasteMin, written/shedPerBytes), shedHasteMax))
+// shedHastily returns how many versions to free in addition. garbage is the number of compacted versions that wait, excess the bytes by which
+// the data exceed the limit, and written the bytes that the turn writes. The excess counts because garbage lacks the elements of flushed keys.
+func shedHastily(garbage, excess, written int64) int {
+	wanted := max(garbage/shedHaste, excess/shedExcess)
+	return int(min(wanted, max(shedHasteMin, written/shedPerBytes), shedHasteMax))
 }
 
 // evict adds the requests that evict the victims. Each request names keys of one database, in the order in which they were chosen.

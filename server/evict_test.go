@@ -179,6 +179,7 @@ func TestFloodOfCollections(t *testing.T) {
 		fields += fmt.Sprintf(" %d v", i)
 	}
 	f := flood{verb: "HMSET"}
+	var top int64
 	for round := range 40 {
 		if round == 30 {
 			watch.Want("FLUSHALL", "OK")
@@ -186,10 +187,11 @@ func TestFloodOfCollections(t *testing.T) {
 		if err := f.client(n.addr, round, depth, depth, fields); err != nil {
 			t.Fatal(err)
 		}
-		if used := watch.bounded(); used > limit*3/2 {
-			t.Fatalf("%d bytes after round %d, where maxmemory is %d", used, round, limit)
+		if top = max(top, watch.bounded()); top > limit*3/2 {
+			t.Fatalf("%d bytes after round %d, where maxmemory is %d", top, round, limit)
 		}
 	}
+	t.Logf("%d bytes at the top, where maxmemory is %d", top, limit)
 	if f.oom > 0 || len(f.others) > 0 {
 		t.Errorf("%d times -OOM, %d other errors %.1q", f.oom, len(f.others), f.others)
 	}
