@@ -191,16 +191,22 @@ func openLog(set *conf.Set, public os.FileMode) (logger *slog.Logger, lines *log
 		out, reopen = f, f.Reopen
 	}
 	reopenOn(reopen, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
-	level := slog.LevelInfo
-	switch set.String("loglevel") {
-	case "debug", "verbose":
-		level = slog.LevelDebug
-	case "warning":
-		level = slog.LevelWarn
-	}
 	lines = logfile.NewQueue(out, droppedLines)
 	log.SetOutput(logfile.NewQueue(os.Stderr, droppedLines)) // where libraries log
-	return slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: level})), lines, nil
+	return slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: logLevel{set}})), lines, nil
+}
+
+// logLevel is the directive loglevel, which CONFIG SET may change.
+type logLevel struct{ set *conf.Set }
+
+func (l logLevel) Level() slog.Level {
+	switch l.set.String("loglevel") {
+	case "debug", "verbose":
+		return slog.LevelDebug
+	case "warning":
+		return slog.LevelWarn
+	}
+	return slog.LevelInfo
 }
 
 // droppedLines returns the line that replaces dropped ones.
