@@ -222,6 +222,9 @@ func (c *Cluster) submit(db uint32, args ...[]byte) ([]byte, error) {
 // change proposes a change of this shard's table.
 func (c *Cluster) change(change slot.Change, data []byte) error {
 	_, err := c.submit(0, []byte(sm.SlotsCommand), slot.Encode(&change), data)
+	if err == nil {
+		c.o.Log.Debug("This shard has changed its table of slots", "step", change.Op, "closing", change.Closing)
+	}
 	return err
 }
 

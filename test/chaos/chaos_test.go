@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -51,6 +52,7 @@ type trial struct {
 	base   int        // the place of this group's first node in net, disks and clocks
 	tag    string     // of keys that stay in this group
 	moving sync.Mutex // held while the slot of the workloads is moved
+	trap   *trap      // reads the logs of all groups
 
 	round   int
 	stop    chan struct{} // of the round's clients
@@ -112,7 +114,7 @@ func TestChaos(t *testing.T) {
 		chosen = uint64(time.Now().UnixNano())
 	}
 	t.Logf("seed %d", chosen)
-	tr := &trial{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(),
+	tr := &trial{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
 	tr.works = slices.DeleteFunc(workloads(), func(w workload) bool { return !named(w.name, *work) })
 	tr.form()
@@ -320,7 +322,7 @@ func (tr *trial) addPlace(i int) error {
 		return err
 	}
 	tr.Cleanup(func() { log.Close() })
-	n.Log = log
+	n.Log = io.MultiWriter(log, tr.trap)
 	tr.clocks = append(tr.clocks, clock(filepath.Join(tr.dir, n.Name+".clock")))
 	n.Prefix = "env REDOUBT_TEST_CLOCK=" + string(tr.clocks[i])
 	if tr.net != nil {

@@ -34,7 +34,7 @@ func groups() int {
 // addShard starts the second group.
 func (tr *trial) addShard() {
 	second := &trial{T: tr.T, dir: filepath.Join(tr.dir, "second"), net: tr.net, base: voters + 1, tag: secondTag, faultMax: tr.faultMax, began: tr.began,
-		clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks)}
+		trap: tr.trap, clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks)}
 	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: tr.rig.Args, Patience: startMax}
 	second.startGroup()
 	tr.shards, tr.tag = append(tr.shards, second), firstTag
@@ -107,14 +107,19 @@ func shardFaults() []fault {
 	if !*sharded {
 		return nil
 	}
-	return []fault{
-		{"kill -9 the leaders of both shards", nothing, func(l *lane) error {
-			first, second := lane{trial: l.shards[0], rng: l.rng}, lane{trial: l.shards[1], rng: l.rng}
-			return l.kill(first.leader(), second.leader())
-		}},
-		{"cut the shards apart", cuts, (*lane).cutShards},
-		{"restore a shard from an old backup", nothing, (*lane).restoreShard},
+	return append(stepFaults(),
+		fault{"kill -9 the leaders of both shards", nothing, func(l *lane) error { return l.kill(l.leaders()...) }},
+		fault{"cut the shards apart", cuts, (*lane).cutShards},
+		fault{"restore a shard from an old backup", nothing, (*lane).restoreShard},
+	)
+}
+
+// leaders returns the leader of each shard.
+func (l *lane) leaders() (list []*cluster.Node) {
+	for _, g := range l.shards {
+		list = append(list, (&lane{trial: g, rng: l.rng}).leader())
 	}
+	return list
 }
 
 func (l *lane) cutShards() (err error) {
