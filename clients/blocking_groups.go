@@ -26,7 +26,7 @@ func (b *waiter) peeks() bool { return b.e.Idle != nil && b.s.pendingWrites == 0
 func (b *waiter) peek() {
 	b.look = look{busy: true}
 	l := b.s.loop
-	l.queue(&l.turn, b.s, readOp{db: b.db, proto: b.proto, run: b.peekAround, then: b.hasPeeked})
+	l.open(&l.turn).add(b.s, readOp{db: b.db, proto: b.proto, run: b.peekAround, then: b.hasPeeked})
 }
 
 // idle reports whether there is nothing for the client now. The caller holds the store's read lock.

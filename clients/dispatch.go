@@ -131,14 +131,12 @@ func (s *Session) route(e *entry, args [][]byte) {
 		}
 	case e.Read != nil && s.pendingWrites > 0:
 		s.stageRead(e, args)
+	case e.Read != nil && e.isLong(args):
+		var op readOp
+		s.describeRead(&op, e, args)
+		s.readLong(op)
 	case e.Read != nil:
-		op := readOp{entry: e, args: args, db: s.db, proto: s.proto, quiet: s.quietly(e), cache: s.keeps()}
-		op.mute = s.owner() == any(&s.mutedMe)
-		if e.isLong(args) {
-			s.readLong(op)
-			return
-		}
-		s.loop.queueRead(s, op)
+		s.queueCommand(e, args)
 	default:
 		start := s.svc.mono()
 		v := s.guarded(e, args)

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
@@ -51,10 +52,9 @@ type readTurn struct {
 	argv  [][]byte
 	call  command.ReadCall
 	view  keyspace.View
+	watch stopwatch
 	ahead mvcc.Prefetcher
 	keys  [mvcc.PrefetchMax][]byte
-	now   int64 // monotonic, when the last of the turn's reads ended
-	slow  int64 // nanoseconds that reads of slowRead and more took
 
 	estimate int64 // of log time, for all of the turn
 }
@@ -67,7 +67,7 @@ func (t *readTurn) reset() {
 	t.ops = t.ops[:0]
 	clear(t.argv)
 	t.argv = t.argv[:0]
-	t.slow = 0
+	t.watch.slow = 0
 	if t.bytes = t.bytes[:0]; cap(t.bytes) > arenaKeepMax {
 		t.bytes = nil
 	}
@@ -89,18 +89,34 @@ func (t *readTurn) copyArgs(args [][]byte) [][]byte {
 
 // queueRead adds a read to the loop's turn, or to the turn of READONLY sessions. A session never has reads in both, since READONLY and READWRITE wait for
 // earlier replies.
-func (l *loop) queueRead(s *Session, op readOp) {
-	if s.stale {
-		l.queueLocal(s, op)
-		return
-	}
-	l.queue(&l.turn, s, op)
-}
+func (l *loop) queueRead(s *Session, op readOp) { l.turnOf(s).add(s, op) }
 
 // queueLocal adds a read of this node's own state, which needs no ReadIndex.
-func (l *loop) queueLocal(s *Session, op readOp) { l.queue(&l.local, s, op) }
+func (l *loop) queueLocal(s *Session, op readOp) { l.open(&l.local).add(s, op) }
 
-func (l *loop) queue(at **readTurn, s *Session, op readOp) {
+// queueCommand is queueRead for a command of the client. An op is large, so it is written in place.
+func (s *Session) queueCommand(e *entry, args [][]byte) {
+	t := s.loop.turnOf(s)
+	t.ops = slices.Grow(t.ops, 1)[:len(t.ops)+1] // zero, as reset has left it
+	s.describeRead(&t.ops[len(t.ops)-1], e, t.copyArgs(args))
+	s.pendingReads++
+}
+
+// describeRead fills in a zero op for a command of the client.
+func (s *Session) describeRead(op *readOp, e *entry, args [][]byte) {
+	op.s, op.entry, op.args, op.db, op.proto, op.quiet, op.cache = s, e, args, s.db, s.proto, s.quietly(e), s.keeps()
+	op.mute = s.owner() == any(&s.mutedMe)
+}
+
+func (l *loop) turnOf(s *Session) *readTurn {
+	if s.stale {
+		return l.open(&l.local)
+	}
+	return l.open(&l.turn)
+}
+
+// open returns one of the loop's two turns, and begins it if it has no reads yet.
+func (l *loop) open(at **readTurn) *readTurn {
 	if *at == nil {
 		if n := len(l.free); n > 0 {
 			*at, l.free = l.free[n-1], l.free[:n-1]
@@ -108,7 +124,10 @@ func (l *loop) queue(at **readTurn, s *Session, op readOp) {
 			*at = &readTurn{}
 		}
 	}
-	t := *at
+	return *at
+}
+
+func (t *readTurn) add(s *Session, op readOp) {
 	op.s = s
 	if op.args != nil {
 		op.args = t.copyArgs(op.args)
@@ -187,7 +206,8 @@ func (l *loop) runSome(t *readTurn, ops []readOp) int {
 	m := l.svc.machine
 	open := m.RLock()
 	defer m.RUnlock()
-	t.now, t.estimate = l.svc.mono(), l.svc.clock.Estimate()
+	t.watch.since, t.estimate = l.svc.mono(), l.svc.clock.Estimate()
+	defer t.watch.lap(l.svc)
 	made := 0
 	for i := range ops {
 		op := &ops[i]
@@ -199,7 +219,7 @@ func (l *loop) runSome(t *readTurn, ops []readOp) int {
 			t.prefetch(m, ops[i:])
 		}
 		s, before := op.s, len(op.s.out)
-		if s.again != nil || s.full() || t.slow > slowReadsMax || !s.runRead(t, op) {
+		if s.again != nil || s.full() || t.watch.slow > slowReadsMax || !s.runRead(t, op) {
 			s.again = append(s.again, detach(op))
 			s.goOnReading()
 		}
@@ -244,11 +264,7 @@ func (s *Session) runRead(t *readTurn, op *readOp) bool {
 	}
 	svc := s.svc
 	t.view = svc.machine.View(op.db, t.estimate, false)
-	v, end := op.answer(svc, &t.call, &t.view, t.now)
-	if took := end - t.now; took >= slowRead {
-		t.slow += took
-	}
-	t.now = end
+	v := op.answer(svc, &t.call, &t.view, &t.watch)
 	if t.view.Need() != 0 {
 		return false
 	}
@@ -256,15 +272,16 @@ func (s *Session) runRead(t *readTurn, op *readOp) bool {
 	return true
 }
 
-// answer runs the read's handler. start is the end of the read before, so that the clock is read only once for each.
-func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, start int64) (v resp.Value, end int64) {
+// answer runs the read's handler. The caller ends the stopwatch's lap before the client gets the reply.
+func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, watch *stopwatch) (v resp.Value) {
+	watch.begin(svc, op.entry)
 	view.Seed, view.Discreet = rand.Uint64(), op.quiet || op.run != nil
 	if op.run != nil {
 		v, broken := op.s.guardedElsewhere(func() resp.Value { return op.run(view) })
 		if broken {
 			op.s.loop.post(op.s.endBehindReplies) // runs behind the reply, whose read is still pending
 		}
-		return v, start
+		return v
 	}
 	call.Reset(op.args, view, op.proto)
 	view.TellMisses(svc.hub.listening(), false)
@@ -281,15 +298,13 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 	if call.Denials != nil {
 		op.s.noteDenials(&call.Caller)
 	}
-	end = svc.mono()
-	if view.Need() == 0 && !op.counted {
-		svc.account(op.s, op.entry, op.args, end-start, v.IsError())
-		svc.hub.tell(view.Misses())
-		if stats := svc.stats.Slots.Load(); stats != nil {
-			countReply(stats, spec, op.args, end-start, len(v.Encode(op.proto)))
-		}
+	if view.Need() != 0 || op.counted {
+		watch.skip(svc)
+		return v
 	}
-	return v, end
+	watch.add(svc, op, v)
+	svc.hub.tell(view.Misses())
+	return v
 }
 
 // readDone writes a read's reply; the value may alias the store, whose lock is held.

@@ -115,7 +115,7 @@ func (svc *Service) readSlowly(op *readOp, p resp.Protocol) [][]byte {
 		view := svc.machine.View(op.db, svc.clock.Estimate(), true)
 		view.Reuse(fetched)
 		view.Pauses = true
-		v, _ := op.answer(svc, &call, &view, svc.mono())
+		v := op.answerAlone(svc, &call, &view)
 		need := view.Need()
 		if op.s.stale && !svc.replica.Leader().Known { // nobody moves log time: what is due by this node's estimate is gone
 			need &^= keyspace.NeedTick
@@ -134,6 +134,14 @@ func (svc *Service) readSlowly(op *readOp, p resp.Protocol) [][]byte {
 			return commit.NoQuorum.Pieces(p)
 		}
 	}
+}
+
+// answerAlone is answer for a read that has no turn.
+func (op *readOp) answerAlone(svc *Service, call *command.ReadCall, view *keyspace.View) resp.Value {
+	watch := stopwatch{since: svc.mono()}
+	v := op.answer(svc, call, view, &watch)
+	watch.lap(svc)
+	return v
 }
 
 // fetch reads the long strings of a read from disk before it runs, since the read itself would hold the lock for that.
@@ -169,7 +177,7 @@ func (svc *Service) readPast(op *readOp, call *command.ReadCall, p resp.Protocol
 	if err != nil {
 		return command.ErrorReply(err).Pieces(p)
 	}
-	v, _ := op.answer(svc, call, &view, svc.mono())
+	v := op.answerAlone(svc, call, &view)
 	var reply [][]byte
 	view.Apart(func() { reply = v.Pieces(p) })
 	view.Release()
