@@ -75,6 +75,7 @@ type Writer struct {
 	applyTime  atomic.Int64 // see ApplyTime
 	applyStart int64        // monotonic time when apply began this node's last batch; used only by the goroutine that applies
 	applyOps   int          // number of ops in that batch; used only by the goroutine that applies
+	changing   int64        // sum of all calls of Changed; used only by the goroutine that applies
 
 	changed atomic.Int64 // see Changes
 	counted atomic.Int64 // value of changed when freeGarbage last ran
@@ -159,6 +160,7 @@ func (w *Writer) Local(node, incarnation, number uint64) *sm.Local {
 
 // Applied is called for each batch of any member after its commit to the engine. Only the goroutine that applies calls it.
 func (w *Writer) Applied(node, _, number uint64) {
+	w.changed.Store(w.changing)
 	b := w.ready.Load()
 	if b == nil {
 		return

@@ -15,10 +15,10 @@ const (
 	compactAtOnceMax = 8192 // changes for which one request of freeGarbage frees versions
 )
 
-// Changed counts changes that were applied, from the writes of any node.
-func (w *Writer) Changed(n int) { w.changed.Add(int64(n)) }
+// Changed counts changes that are applied, from the writes of any node. Only the goroutine that applies calls it.
+func (w *Writer) Changed(n int) { w.changing += int64(n) }
 
-// Changes returns the sum of all calls of Changed.
+// Changes returns the sum of all calls of Changed up to the last call of Applied.
 func (w *Writer) Changes() int64 { return w.changed.Load() }
 
 // CompactStep returns the request that frees up to max versions which compaction has passed.

@@ -136,12 +136,12 @@ func (s *Space) remember(ref mvcc.Ref, u use) {
 
 // frequency returns the counter after the time since the last use: one less for each decay time, counted in minutes of the clock.
 func (u use) frequency(now, decayMinutes int64) uint8 {
-	if decayMinutes <= 0 {
+	const minute = 60_000
+	minutes := now/minute - u.at/minute
+	if decayMinutes <= 0 || minutes < decayMinutes { // a key that is in use needs no division
 		return u.counter
 	}
-	const minute = 60_000
-	periods := (now/minute - u.at/minute) / decayMinutes
-	return uint8(max(int64(u.counter)-periods, 0))
+	return uint8(max(int64(u.counter)-minutes/decayMinutes, 0))
 }
 
 // countUse increases a counter with a probability that falls as the counter grows.

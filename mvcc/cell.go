@@ -69,6 +69,11 @@ type heap struct {
 
 	compacted uint64 // no view is below; raised before anything goes
 	near      uint32 // the cell that seek found last; 0 if none, or if it is gone
+
+	// expected has the cells that seek will probably be asked for next, in order; 0 stands for a key without one. It is a part of prefetched.
+	// Invariant: none of these cells has been freed.
+	expected   []uint32
+	prefetched [PrefetchMax]uint32
 }
 
 func newHeap(onHeap bool) heap {
@@ -136,6 +141,7 @@ func (h *heap) freeCell(ref uint32) {
 	if h.near == ref {
 		h.near = 0
 	}
+	h.expected = nil
 	h.cells.Free(slab.Ref(ref))
 }
 

@@ -332,3 +332,8 @@ func TestFindsChunks(t *testing.T) {
 		}
 	}
 }
+
+// find returns the chunk that holds the record of a revision, and the record's number in it.
+func (q *chunks) find(rev Revision) (*chunk, int) {
+	return q.holder(rev, q.search([]goneRow{{'r', rev}})[0])
+}

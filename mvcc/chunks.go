@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -49,17 +50,26 @@ func (q *chunks) push(c chunk) {
 	q.records += int(c.n)
 }
 
-// find returns the chunk that holds the record of a revision, and the chunk's number. It returns nil if the record is in no chunk.
-func (q *chunks) find(rev Revision) (*chunk, int) {
-	if q.list.len == 0 || q.list.ref(0).above(rev) == 1 {
+// searchMax is how many records are searched for at once. Their steps alternate, so the processor waits for their cache misses together.
+const searchMax = 16
+
+// search returns for each row the place in list of the last chunk that does not begin above it, or 0. It has no branch on the data, as the
+// processor would guess half of them wrong.
+func (q *chunks) search(rows []goneRow) (places [searchMax]int) {
+	for n := q.list.len; n > 1; n -= n >> 1 {
+		for i := range rows {
+			places[i] += n >> 1 & (q.list.ref(places[i]+n>>1).above(rows[i].rev) - 1)
+		}
+	}
+	return places
+}
+
+// holder returns the chunk at a place that search has found, and the record's number in it. It returns nil if the record is in no chunk.
+func (q *chunks) holder(rev Revision, place int) (*chunk, int) {
+	if q.list.len == 0 || q.list.ref(place).above(rev) == 1 {
 		return nil, 0
 	}
-	// A search for the last chunk that does not begin above rev. It has no branch on the data, as the processor would guess half of them wrong.
-	low := 0
-	for n := q.list.len; n > 1; n -= n >> 1 {
-		low += n >> 1 & (q.list.ref(low+n>>1).above(rev) - 1)
-	}
-	c := q.list.ref(low)
+	c := q.list.ref(place)
 	i := c.place(rev)
 	if i < 0 {
 		return nil, 0
@@ -67,9 +77,9 @@ func (q *chunks) find(rev Revision) (*chunk, int) {
 	return c, i
 }
 
-// free marks a record as dead and returns its chunk, or nil if the record has a row of its own.
-func (q *chunks) free(rev Revision) *chunk {
-	c, i := q.find(rev)
+// free marks a record as dead and returns its chunk, or nil if the record has a row of its own. place is as for holder.
+func (q *chunks) free(rev Revision, place int) *chunk {
+	c, i := q.holder(rev, place)
 	if c == nil {
 		return nil
 	}
@@ -176,13 +186,16 @@ func (b *Batch) removeDead() {
 	q := &b.s.chunks
 	b.wrote += len(b.gone)
 	rows := b.gone[:0]
-	for _, g := range b.gone {
-		if g.kind != 'r' {
-			rows = append(rows, g)
-		} else if c := q.free(g.rev); c == nil {
-			rows = append(rows, g)
-		} else if c.flags&chunkCovers == 0 && c.allDead() {
-			b.removeChunk(c)
+	for some := range slices.Chunk(b.gone, searchMax) {
+		places := q.search(some)
+		for i, g := range some {
+			if g.kind != 'r' {
+				rows = append(rows, g)
+			} else if c := q.free(g.rev, places[i]); c == nil {
+				rows = append(rows, g)
+			} else if c.flags&chunkCovers == 0 && c.allDead() {
+				b.removeChunk(c)
+			}
 		}
 	}
 	b.gone = rows

@@ -5,10 +5,16 @@ import "fmt"
 // Commands that work at the ends of a list, or of a zset's scores, need no search: the key's item was found already, and the place is known.
 
 // seek returns the handle of a key's cell, or 0 if it has none. A key that was just written is often written again at once, so seek tries the
-// cell found last first. Only the applier may call it.
+// cell found last first, and then the next one that PrefetchWrites has found. Only the applier may call it.
 func (x *index) seek(sp *space, key []byte) uint32 {
-	if ref := x.near; ref != 0 {
-		if c := x.cell(ref); c.keyspace == uint32(sp.id) && string(x.key(c)) == string(key) {
+	if x.near != 0 && x.isCellOf(x.near, sp, key) {
+		return x.near
+	}
+	if len(x.expected) > 0 {
+		if ref := x.expected[0]; ref == 0 { // most likely this key, which does not exist
+			x.expected = x.expected[1:]
+		} else if x.isCellOf(ref, sp, key) {
+			x.near, x.expected = ref, x.expected[1:]
 			return ref
 		}
 	}
@@ -18,6 +24,11 @@ func (x *index) seek(sp *space, key []byte) uint32 {
 	}
 	x.near = ref
 	return ref
+}
+
+func (h *heap) isCellOf(ref uint32, sp *space, key []byte) bool {
+	c := h.cell(ref)
+	return c.keyspace == uint32(sp.id) && string(h.key(c)) == string(key)
 }
 
 // Count returns the current number of elements of an item whose type has elements.

@@ -14,6 +14,7 @@ type Prefetcher struct {
 	hashes [PrefetchMax]uint64
 	lists  [PrefetchMax][]uint64
 	depths [PrefetchMax]uint8
+	refs   [PrefetchMax]uint32
 	cells  [PrefetchMax]*cell
 	colls  [PrefetchMax]*collection
 	pasts  [2 * PrefetchMax]*past // of the cells, and behind them of the elements of collections
@@ -48,12 +49,15 @@ func (v View) Prefetch(p *Prefetcher, ks Keyspace, keys [][]byte) {
 }
 
 // PrefetchWrites is Prefetch for commands that will write the keys. A superseded version, of a key or an element, is linked to the past before it
-// and to the target of that one's jump, which are two more waits.
+// and to the target of that one's jump, which are two more waits. The store keeps the cells that were found, which saves these commands the search.
+// Only the applier may call it.
 func (v View) PrefetchWrites(p *Prefetcher, ks Keyspace, keys [][]byte) {
 	clear(p.cells[:])
 	clear(p.colls[:])
 	clear(p.pasts[:])
+	clear(p.refs[:])
 	v.Prefetch(p, ks, keys)
+	v.s.expected = v.s.prefetched[:copy(v.s.prefetched[:], p.refs[:min(len(keys), PrefetchMax)])]
 	for i, c := range p.cells {
 		if c != nil && c.past != 0 {
 			p.pasts[i] = v.s.past(c.past)
@@ -128,7 +132,8 @@ func (p *Prefetcher) find(s *Store, n int) {
 		tag := uint32(p.hashes[i])
 		list := p.lists[i]
 		if j := seek(list, tag, p.depths[i]); j < len(list) && uint32(list[j]>>32) == tag {
-			p.cells[i] = s.cell(uint32(list[j]))
+			p.refs[i] = uint32(list[j])
+			p.cells[i] = s.cell(p.refs[i])
 		}
 	}
 	for _, c := range p.cells[:n] {

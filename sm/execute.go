@@ -286,7 +286,9 @@ func (x *execution) single(tx *keyspace.Tx, op *LocalOp) error {
 	if x.d.bad {
 		return errDamaged
 	}
-	tx.Select(db)
+	if db != tx.Database() {
+		tx.Select(db)
+	}
 	v, err := x.command(tx, op)
 	if err != nil || op == nil {
 		return err

@@ -24,10 +24,12 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 	// Internal commands that can be undone run the scripts of clients.
 	bounded := spec.Flags&command.Internal == 0 || spec.Flags&command.Undoable != 0 && tx.Since(keyspace.SemanticsOfWork)
 	tx.Bounded(bounded)
+	returned := false
 	defer func() {
-		reason := recover()
-		tx.Bounded(false)
-		switch {
+		if tx.Bounded(false); returned { // recover takes as long as a look-up
+			return
+		}
+		switch reason := recover(); {
 		case reason == nil:
 		case reason == error(keyspace.ErrTooSlow):
 			tx.Rollback(mark)
@@ -55,6 +57,7 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 	if fault != nil && fault != command.ErrBlocked {
 		v = command.ErrorReply(fault)
 	}
+	returned = true
 	return v, fault
 }
 

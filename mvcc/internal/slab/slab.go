@@ -234,14 +234,14 @@ func (a *Arena) Valid(r Ref) bool {
 		return false
 	}
 	k := &a.chunks[id]
-	at := int(r&(1<<chunkBits-1)) * granule
+	at := uint32(r&(1<<chunkBits-1)) * granule // many processors divide 32 bits three times as fast as 64
 	if k.mem == nil {
 		return false
 	}
 	if k.class == large {
 		return at == 0
 	}
-	return at%k.size == 0 && at/k.size < int(k.bump)
+	return at%uint32(k.size) == 0 && at/uint32(k.size) < k.bump
 }
 
 // Next returns the first slot behind r in the order of references, in use or free. From 0 it returns the first slot, and at the end 0. The caller
