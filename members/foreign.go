@@ -22,10 +22,11 @@ var errForeign = errors.New("a node of another cluster answers at this member's 
 const ClaimedReason = "members of another cluster take this node for one of theirs: if it lost its disk, start it with an empty directory and --join; " +
 	"else RAFT REMOVE that member there, and RAFT ALARM DISARM FOREIGN here"
 
-// Founds tells whether this start has formed a cluster of one in an empty directory.
+// Founds tells whether this start has formed a cluster of one in an empty directory. The others may ask before the first entry of the log
+// has made this node a member.
 func (g *Group) Founds() bool {
 	m := g.replica.Membership()
-	return g.Origin.Fresh && g.Origin.Cluster == 0 && len(m.Voters)+len(m.Learners) == 1
+	return g.Origin.Fresh && g.Origin.Cluster == 0 && len(m.Voters)+len(m.Learners) <= 1
 }
 
 // claim is called when a member of another cluster, which is reached at a client address, expects a member of its own here.
