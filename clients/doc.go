@@ -4,7 +4,7 @@
 // A Session is one connection. It belongs to one event loop (loop.go), and only the goroutine of that loop touches it, so it needs no lock.
 // Other goroutines may read Session.info, and post functions to the loop. The parts of a Service that all loops share have locks of their own.
 //
-// A command is parsed in Session.go, found in table.go, and checked in dispatch.go. Then it takes one of four ways:
+// A command is parsed in session.go, found in table.go, and checked in dispatch.go. Then it takes one of four ways:
 //
 //	a write                writes.go, package commit, replies.go; large.go if it would keep others waiting
 //	a read                 reads.go
