@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // TestWipedFirstNode starts the first member of a group again, with an empty directory and the command that once formed the group. It must not take what
@@ -53,6 +54,33 @@ func TestWipedFirstNode(t *testing.T) {
 	first.dir = t.TempDir()
 	first.open(t, "--join", nodes[1].addr())
 	talk.Until(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
+}
+
+// TestClaimAtFirstMoment: a member of another cluster reaches a new node as soon as its port is open. Its word must count, though the node may
+// not have applied any entry yet.
+func TestClaimAtFirstMoment(t *testing.T) {
+	t.Parallel()
+	for range 4 {
+		n, opened := newGroupNode(t), make(chan struct{})
+		go func() {
+			defer close(opened)
+			n.open(t)
+		}()
+		c, err := wire.Dial(n.addr(), talk.Patience)
+		for end := time.Now().Add(talk.Patience); err != nil && time.Now().Before(end); {
+			c, err = wire.Dial(n.addr(), talk.Patience)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Do(strings.Fields("RAFT HELLO 5 6 127.0.0.1:1 127.0.0.1:2 run 7")...); err != nil {
+			t.Error(err)
+		}
+		c.Close()
+		<-opened
+		talk.Until(t, "a refusal", func() bool { return strings.Contains(n.do(t, "SET k v").String(), "READONLY") })
+		n.Close()
+	}
 }
 
 // TestInitialClusterByOtherNames: each node names itself localhost, and the others by address.
