@@ -60,7 +60,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.commands[0], "a", "redis", "the one server: redis, redoubt, or a command line with {port} and {dir}")
 	flag.StringVar(&o.commands[1], "b", "redoubt", "the other")
-	flag.StringVar(&o.test, "test", "SET", "a test of redis-benchmark")
+	flag.StringVar(&o.test, "test", "SET", "a test of redis-benchmark, or EVALSHA for a script that raises a counter")
 	flag.StringVar(&o.pipeline, "pipeline", "1", "requests in flight per client")
 	flag.StringVar(&o.clients, "clients", "50", "clients at once")
 	flag.IntVar(&o.rounds, "rounds", 60, "how often each works")
@@ -110,10 +110,14 @@ func start(o options, name, base string) (*side, error) {
 		return nil, err
 	}
 	s := &side{srv: srv, ended: make(chan struct{})}
-	s.clients = exec.Command("redis-benchmark", "-p", strconv.Itoa(srv.Port), "-t", o.test, "-P", o.pipeline, "-c", o.clients,
-		"-n", strconv.Itoa(endless), "-d", "64", "-r", "100000", "-q")
-	s.clients.Stderr = &s.said
+	var test []string
 	if s.conn, err = wire.Dial(srv.Addr, startMax); err == nil {
+		test, err = s.prepare(o.test)
+	}
+	if err == nil {
+		s.clients = exec.Command("redis-benchmark", append([]string{"-p", strconv.Itoa(srv.Port), "-P", o.pipeline, "-c", o.clients,
+			"-n", strconv.Itoa(endless), "-d", "64", "-r", "100000", "-q"}, test...)...)
+		s.clients.Stderr = &s.said
 		err = s.clients.Start()
 	}
 	if err != nil {
@@ -135,6 +139,15 @@ func start(o options, name, base string) (*side, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// prepare returns the arguments by which redis-benchmark runs a test. For EVALSHA it loads the script; the rates then count its INCR too.
+func (s *side) prepare(test string) ([]string, error) {
+	if test != "EVALSHA" {
+		return []string{"-t", test}, nil
+	}
+	sha, err := s.conn.Do("SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])")
+	return []string{"EVALSHA", sha.Text, "1", "counter:__rand_int__"}, err
 }
 
 func (s *side) kill() {
