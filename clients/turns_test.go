@@ -57,7 +57,11 @@ func TestSenderWaits(t *testing.T) {
 
 // TestSlowReadsLeaveOthersTheirTurn: a pipeline of reads that are short one by one does not keep the event loop.
 func TestSlowReadsLeaveOthersTheirTurn(t *testing.T) {
-	const reads, least = 5000, 20 // a loop that is kept answers the other once or twice, however many reads there are
+	const least = 20 // a loop that is kept answers the other once or twice, however many reads there are
+	reads := 5000
+	if testing.Short() { // with the race detector each takes fifty times as long
+		reads = 200
+	}
 	n := startNode(t, "--io-threads", "1")
 	c, w := n.dial(t), n.wire(t)
 	c.Want("SET bits "+strings.Repeat("x", 2_000_000), "OK") // no gap: zeros that were never written are counted faster
