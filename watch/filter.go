@@ -91,9 +91,9 @@ func (f *Filter) Pattern() []byte {
 	return f.pattern
 }
 
-// Wants reports whether the filter selects a change of the block. A change of a whole database matches every pattern, because the database may have had
+// wants reports whether the filter selects a change of the block. A change of a whole database matches every pattern, because the database may have had
 // keys that match.
-func (f *Filter) Wants(b *Block, c *Change) bool {
+func (f *Filter) wants(b *Block, c *Change, e *effort) bool {
 	if !f.anyDatabase && c.Database != f.database && !(c.Swap && c.With == f.database) {
 		return false
 	}
@@ -104,5 +104,5 @@ func (f *Filter) Wants(b *Block, c *Change) bool {
 	if f.exact {
 		return string(key) == string(f.prefix)
 	}
-	return bytes.HasPrefix(key, f.prefix) && glob.Match(f.pattern, key)
+	return bytes.HasPrefix(key, f.prefix) && e.matches(f.pattern, key)
 }

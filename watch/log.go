@@ -181,8 +181,7 @@ func (l *Log) serve(b *Block) (answered int) {
 	found := make(map[string]*Question, len(samples))
 	replies := make(map[string][]byte, len(samples))
 	for _, q := range samples {
-		q.take(b)
-		found[q.same], replies[q.same] = q, q.reply(false)
+		found[q.same], replies[q.same] = q, l.take(q, b)
 	}
 
 	l.mu.Lock()
@@ -199,10 +198,11 @@ func (l *Log) serve(b *Block) (answered int) {
 			case q.knows(b.After) && found[same] != nil:
 				q.be(found[same])
 			default: // the client began to wait after the block was read, or knows a part of the block
-				q.take(b)
-				reply = q.reply(false)
+				reply = l.take(q, b)
 			}
-			l.keep(q)
+			if !q.refused {
+				l.keep(q)
+			}
 			if reply == nil {
 				stay = append(stay, q)
 				continue
@@ -225,6 +225,9 @@ func (l *Log) Wait(q *Question) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pace.asks()
+	if q.same == "" {
+		q.same = string(q.words)
+	}
 	end := BehindAll(l.ring.End())
 	for i := range q.names {
 		if q.names[i].known.Compare(end) < 0 {

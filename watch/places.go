@@ -19,6 +19,9 @@ type bookmarkOfName struct {
 	said, known mvcc.Revision // as in nameRead
 }
 
+// sameNamesMax is how many positions of one name enter looks at. A client that repeats a name more often reads some changes again, in vain.
+const sameNamesMax = 16
+
 // enter records that a client follows the log, and its position. If the client passes the same id as before, it continues after the changes that were already
 // read for it. The first client starts the reader.
 func (l *Log) enter(q *Question) {
@@ -34,13 +37,19 @@ func (l *Log) enter(q *Question) {
 		l.started = true
 		l.done.Go(l.run)
 	}
+	before := map[string][]bookmarkOfName{}
+	for _, at := range p.names {
+		if list := before[at.name]; len(list) < sameNamesMax {
+			before[at.name] = append(list, at)
+		}
+	}
 	for i := range q.names {
 		v := &q.names[i]
 		if v.Prev {
 			l.olds.Store(true)
 		}
-		for _, at := range p.names {
-			if at.name == string(v.text) && at.said == v.said && at.known.Compare(v.known) > 0 {
+		for _, at := range before[string(v.text)] {
+			if at.said == v.said && at.known.Compare(v.known) > 0 {
 				v.known = at.known
 			}
 		}

@@ -18,10 +18,12 @@ type Question struct {
 	proto  resp.Protocol
 	count  int
 	names  []nameRead
-	same   string // equal for questions that get the same reply
+	words  []byte // equal for questions that get the same reply
+	same   string // words as a key of maps; set by Wait
 
 	looks    bool // Client.Look is running or scheduled
 	answered bool // the reply is on its way
+	refused  bool // the reply is an error, so the position means nothing
 }
 
 // Client is the client that asks a Question.
@@ -44,13 +46,13 @@ type nameRead struct {
 
 // Ask returns a question without names. After count changes, a reply ends with the current revision.
 func Ask(client Client, count int, proto resp.Protocol) *Question {
-	return &Question{client: client, proto: proto, count: count, same: strconv.Itoa(count) + " " + strconv.Itoa(int(proto))}
+	return &Question{client: client, proto: proto, count: count, words: []byte(strconv.Itoa(count) + " " + strconv.Itoa(int(proto)))}
 }
 
 // Add adds a name to the question. text is the name as the client wrote it. The question keeps both without copying them.
 func (q *Question) Add(name Name, text []byte) {
 	q.names = append(q.names, nameRead{Name: name, text: text})
-	q.same += " " + strconv.Itoa(len(text)) + " " + string(text)
+	q.words = append(append(strconv.AppendInt(append(q.words, ' '), int64(len(text)), 10), ' '), text...)
 }
 
 // Client returns the client that asks.
@@ -77,8 +79,9 @@ func (l *Log) First(q *Question, ids [][]byte, stale bool) error {
 // lookAll reads the log for all names of a question.
 func (l *Log) lookAll(q *Question) error {
 	var r keyspace.ChangeReader
+	var e effort
 	for i := range q.names {
-		err := l.look(&r, &q.names[i], q.count)
+		err := l.look(&r, &q.names[i], q.count, &e)
 		if err != nil && !errors.Is(err, mvcc.ErrFuture) { // ErrFuture is expected: a READONLY client may have seen newer revisions on another node
 			return err
 		}
@@ -87,15 +90,15 @@ func (l *Log) lookAll(q *Question) error {
 }
 
 // look reads the log for one name, until it has enough changes for a reply or reaches the end of the log.
-func (l *Log) look(r *keyspace.ChangeReader, v *nameRead, count int) error {
+func (l *Log) look(r *keyspace.ChangeReader, v *nameRead, count int, e *effort) error {
 	for {
 		b, err := l.find(r, v)
 		if err != nil || b == nil {
 			return err
 		}
-		enough := v.take(b, count)
-		if l.tooLong(len(v.out)) {
-			return command.ReplyTooLong
+		enough := v.take(b, count, e)
+		if err := l.refusal(e); err != nil {
+			return err
 		}
 		if enough {
 			return nil
@@ -104,6 +107,17 @@ func (l *Log) look(r *keyspace.ChangeReader, v *nameRead, count int) error {
 			return errEnded
 		}
 	}
+}
+
+// refusal returns the error for a read that has taken too much, or nil.
+func (l *Log) refusal(e *effort) error {
+	switch {
+	case e.spent():
+		return keyspace.ErrTooSlow
+	case e.bytes > 0 && l.tooLong(e.bytes):
+		return command.ReplyTooLong
+	}
+	return nil
 }
 
 // find returns the next changes after the position of v, from the ring if it has them and otherwise from the store. It returns nil at the end of the log.
@@ -120,7 +134,7 @@ func (l *Log) find(r *keyspace.ChangeReader, v *nameRead) (*Block, error) {
 }
 
 // take adds the changes of a block that the name selects, and reports whether there are enough for a reply. It stops only at the end of a revision.
-func (v *nameRead) take(b *Block, count int) (enough bool) {
+func (v *nameRead) take(b *Block, count int, e *effort) (enough bool) {
 	list := b.Behind(v.known)
 	for i := range list {
 		c := &list[i]
@@ -128,8 +142,10 @@ func (v *nameRead) take(b *Block, count int) (enough bool) {
 			v.known = BehindAll(list[i-1].Rev.Main)
 			return true
 		}
-		if v.Wants(b, c) {
+		if v.wants(b, c, e) {
+			before := len(v.out)
 			v.out = appendChange(v.out, &v.Name, b, c)
+			e.bytes += len(v.out) - before
 			v.n, v.last = v.n+1, c.Rev
 		}
 	}
@@ -199,13 +215,19 @@ func (q *Question) from(known mvcc.Revision) *Question {
 	return &c
 }
 
-// take adds the changes of a block that the names of the question select.
-func (q *Question) take(b *Block) {
+// take adds the changes of a block that the names of a waiting question select. It returns the reply, or nil if there is nothing to send.
+func (l *Log) take(q *Question, b *Block) (reply []byte) {
+	var e effort
 	for i := range q.names {
 		if v := &q.names[i]; v.known.Compare(BehindAll(b.To)) < 0 {
-			v.take(b, q.count)
+			v.take(b, q.count, &e)
+		}
+		if err := l.refusal(&e); err != nil {
+			q.refused = true
+			return command.ErrorReply(err).Append(nil, q.proto)
 		}
 	}
+	return q.reply(false)
 }
 
 // knows reports whether the log was read exactly up to rev for all names of the question.
@@ -230,6 +252,7 @@ func (q *Question) lacks(b *Block) bool {
 
 // be sets the position of the question to that of o, which got the same reply.
 func (q *Question) be(o *Question) {
+	q.refused = o.refused
 	for i := range q.names {
 		v, from := &q.names[i], &o.names[i]
 		if v.known = from.known; from.said != (mvcc.Revision{}) {

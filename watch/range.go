@@ -63,12 +63,12 @@ func (l *Log) Between(name Name, asked command.RangeAsked, down bool) (*Found, e
 	case asked.From.Compare(asked.To) > 0:
 		return &Found{}, nil
 	case down:
-		return l.backward(v, asked)
+		return l.backward(v, asked, &effort{})
 	}
-	return l.forward(v, asked)
+	return l.forward(v, asked, &effort{})
 }
 
-func (l *Log) forward(v *nameRead, asked command.RangeAsked) (*Found, error) {
+func (l *Log) forward(v *nameRead, asked command.RangeAsked, e *effort) (*Found, error) {
 	var reader keyspace.ChangeReader
 	found := &Found{}
 	if v.known = asked.From; asked.From.Sub > 0 {
@@ -87,8 +87,11 @@ func (l *Log) forward(v *nameRead, asked command.RangeAsked) (*Found, error) {
 			if c.Rev.Compare(asked.To) > 0 || found.full(asked.Count, c.Rev.Main) {
 				return found, nil
 			}
-			if v.Wants(b, c) {
+			if v.wants(b, c, e) {
 				found.add(c.Rev.Main, appendChange(nil, &v.Name, b, c))
+			}
+			if e.spent() {
+				return nil, keyspace.ErrTooSlow
 			}
 		}
 		if v.known = BehindAll(b.To); l.tooLong(len(found.text)) {
@@ -108,7 +111,7 @@ const (
 )
 
 // backward returns the entries of a range, the newest first. The log can only be read forward, so backward reads it in windows, beginning with the newest.
-func (l *Log) backward(v *nameRead, asked command.RangeAsked) (*Found, error) {
+func (l *Log) backward(v *nameRead, asked command.RangeAsked, e *effort) (*Found, error) {
 	found := &Found{}
 	part := command.RangeAsked{To: asked.To, Count: math.MaxInt}
 	for window := uint64(max(backFirst, min(asked.Count, backMost))); ; window = min(2*window, backMost) {
@@ -116,7 +119,7 @@ func (l *Log) backward(v *nameRead, asked command.RangeAsked) (*Found, error) {
 		if part.From.Compare(asked.From) < 0 {
 			part.From = asked.From
 		}
-		list, err := l.forward(v, part)
+		list, err := l.forward(v, part, e)
 		if err != nil {
 			return nil, err
 		}

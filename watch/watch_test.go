@@ -71,7 +71,7 @@ func TestNames(t *testing.T) {
 		}
 		var wants []string
 		for i, text := range []string{"0:user:7", "1:user:7", "0:us", "0:", "2", "0/3"} {
-			if n.Wants(b, &b.List[i]) {
+			if n.wants(b, &b.List[i], &effort{}) {
 				wants = append(wants, text)
 			}
 		}

@@ -39,6 +39,13 @@ func MatchBriefly(pattern, s []byte) bool {
 	return match(pattern, s, false, &tally{left: briefSteps + briefStepsOfByte*int64(len(pattern)+len(s))})
 }
 
+// MatchWithin is Match within a number of steps, and returns how many are left. If that is below 0, the answer means nothing.
+func MatchWithin(pattern, s []byte, steps int64) (matches bool, left int64) {
+	t := tally{left: steps}
+	matches = match(pattern, s, false, &t)
+	return matches, t.left
+}
+
 const (
 	briefSteps       = 1 << 20
 	briefStepsOfByte = 8
