@@ -83,7 +83,12 @@ func ReadFile(r io.Reader, visit Visitor) error { return ReadFileWithin(FileLimi
 
 // ReadFileWithin is ReadFile for input that may have no end. A key that exceeds the limits ends the reading with ErrLimit.
 func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
-	s := &source{file: bufio.NewReaderSize(r, 64<<10), expands: math.MaxUint64, items: math.MaxUint64, budget: budget{limits: limits}}
+	return readFile(limits, math.MaxUint64, r, visit)
+}
+
+// readFile is ReadFileWithin for a file whose compressed strings may expand to so many bytes together.
+func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) error {
+	s := &source{file: bufio.NewReaderSize(r, 64<<10), expands: expands, items: math.MaxUint64, budget: budget{limits: limits}}
 	defer s.settle()
 	version, err := readHead(s)
 	if err != nil {

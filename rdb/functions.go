@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"math"
 )
 
 // errFunctions: a payload of FUNCTION DUMP holds something other than libraries.
@@ -24,6 +25,12 @@ func AppendFunctions(dst []byte, codes []string) []byte {
 
 // DecodeFunctions reads such a payload.
 func DecodeFunctions(payload []byte) (codes []string, err error) {
+	return DecodeFunctionsWithin(math.MaxUint64, payload)
+}
+
+// DecodeFunctionsWithin is DecodeFunctions for a payload that may be made to take much memory. It returns ErrLimit if the libraries take more
+// than most bytes together.
+func DecodeFunctionsWithin(most uint64, payload []byte) (codes []string, err error) {
 	if len(payload) < footerBytes {
 		return nil, ErrVersion
 	}
@@ -38,7 +45,11 @@ func DecodeFunctions(payload []byte) (codes []string, err error) {
 	file := append([]byte("REDIS0010"), body...)
 	file = append(file, byte(opEnd))
 	file = binary.LittleEndian.AppendUint64(file, 0)
-	err = ReadFile(bytes.NewReader(file), Visitor{Function: func(code []byte) error {
+	all := budget{limits: FileLimits{Key: most}}
+	err = readFile(all.limits, most, bytes.NewReader(file), Visitor{Function: func(code []byte) error {
+		if err := all.spendString(uint64(len(code))); err != nil {
+			return err
+		}
 		codes = append(codes, string(code))
 		return nil
 	}, Key: func(Key) error { return errFunctions }})

@@ -121,6 +121,9 @@ func lzfMatch(in []byte, ref, pos int) int {
 			}
 		}
 	}
+	if n < most && string(in[ref+n:ref+most]) == string(in[pos+n:pos+most]) { // as in the gaps of a bitmap
+		return most
+	}
 	for n < most && in[ref+n] == in[pos+n] {
 		n++
 	}
