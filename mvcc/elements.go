@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"fmt"
+	"slices"
 )
 
 // Make gives key an empty collection of the type in a, and supersedes what the key had. The caller has to add elements, since a key with an
@@ -72,6 +73,10 @@ func (tx *Tx) recordElement(handle uint32, k *collection, e *Element, u *element
 	tx.s.endElement(handle, k, u.was(), rev, false)
 	e.Main, e.Sub = rev.Main, rev.Sub
 	k.modMain, k.modSub = rev.Main, rev.Sub
+	if size := len(e.Name) + len(e.Value); apart(tx.buf, size) {
+		tx.addRowApart(rev, appendElement(appendRowKey(make([]byte, 0, size+rowRoom), 'r', rev), k, e, u.side, rev))
+		return
+	}
 	from := tx.beginRow(rev)
 	tx.buf = appendElement(tx.buf, k, e, u.side, rev)
 	tx.addRow(rev, from)
@@ -132,6 +137,9 @@ func (tx *Tx) noteElement(handle uint32, k *collection, e, old *Element, had boo
 
 // keep returns a copy of b that stays valid until the next transaction.
 func (tx *Tx) keep(b []byte) []byte {
+	if apart(tx.kept, len(b)) && tx.s.fork == nil {
+		return slices.Clip(bytes.Clone(b))
+	}
 	from := len(tx.kept)
 	tx.kept = append(roomFor(tx.kept, len(b)), b...)
 	return tx.kept[from:len(tx.kept):len(tx.kept)]

@@ -1,10 +1,6 @@
 package mvcc
 
-import (
-	"bytes"
-
-	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
-)
+import "bytes"
 
 // A long string that a fork makes becomes a draft. That needs no new kind of row: the draft is a short string of zeros, and each of its edits
 // is a patch, with the offset as Major. The first edit has the last byte, so the string never moves. Pages of zeros are left out.
@@ -46,14 +42,7 @@ func (f *Fork) loadString(it *Item) []byte {
 	if f.loaded += it.Len; f.loaded > stringMax {
 		panic(ErrNoFork)
 	}
-	s.whole = slab.Zeros(it.Len)
-	var buf [sparsePage]byte
-	for at := 0; at < it.Len; at += sparsePage {
-		page := buf[:min(sparsePage, it.Len-at)]
-		if s.Read(page, at); !isZero(page) {
-			copy(s.whole[at:], page)
-		}
-	}
+	s.whole = s.Sparse()
 	return s.whole
 }
 

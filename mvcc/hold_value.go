@@ -54,6 +54,9 @@ func (v View) HoldValue(it Item) *HeldValue {
 	return h
 }
 
+// HoldLoaded makes a HeldValue of a string that was read from disk, and that nobody changes.
+func HoldLoaded(value []byte) *HeldValue { return &HeldValue{value: value} }
+
 // Len returns the length in bytes.
 func (h *HeldValue) Len() int { return len(h.value) }
 
@@ -69,6 +72,19 @@ func (h *HeldValue) Read(dst []byte, at int) {
 		h.mu.Unlock()
 		dst, at = dst[n:], at+n
 	}
+}
+
+// Sparse returns a copy whose pages of zeros take no memory.
+func (h *HeldValue) Sparse() []byte {
+	whole := slab.Zeros(h.Len())
+	var buf [sparsePage]byte
+	for at := 0; at < len(whole); at += sparsePage {
+		page := buf[:min(sparsePage, len(whole)-at)]
+		if h.Read(page, at); !isZero(page) {
+			copy(whole[at:], page)
+		}
+	}
+	return whole
 }
 
 func (h *HeldValue) page(number int) []byte {

@@ -25,6 +25,9 @@ const (
 	rowDropMeta  = 'M'
 )
 
+// rowApart is the kind of an r row that lies in Tx.keptRows with its key, and not in tx.buf.
+const rowApart = 'R'
+
 // chainRoom is how many bytes at the start of tx.buf are reserved for the chain hash. After them come the keys of r rows, each with its
 // record. So if there are no other rows, everything that the next chain hash covers is in one piece.
 const chainRoom = 8
@@ -45,10 +48,22 @@ func (tx *Tx) addRow(rev Revision, from int) {
 	r.kind, r.rev.Main, r.rev.Sub, r.from, r.to = 'r', rev.Main, rev.Sub, from, len(tx.buf)
 }
 
+// apart reports whether so many bytes get memory of their own, in place of being appended to a buffer. A buffer that grows to a hundred
+// megabytes takes several times as much, with its earlier copies.
+func apart(buf []byte, bytes int) bool { return bytes >= 1<<10 && len(buf)+bytes > 1<<20 }
+
+func (tx *Tx) addRowApart(rev Revision, keyAndRecord []byte) {
+	tx.keptRows = append(tx.keptRows, keyAndRecord)
+	tx.rows = append(roomFor(tx.rows, 1), row{kind: rowApart, rev: rev, id: uint64(len(tx.keptRows))})
+}
+
 // writePut notes the row of the cell's present version. It writes the record now, since the cell may change again before Commit.
 func (tx *Tx) writePut(c *cell, rev Revision) {
 	if tx.version != 0 {
 		tx.setVersion(c)
+	}
+	if tx.s.fork != nil && !c.large() { // a fork has no disk
+		return
 	}
 	from := tx.beginRow(rev)
 	tx.buf = tx.s.appendPut(tx.buf, c)
@@ -143,6 +158,11 @@ func (tx *Tx) writeMixed() {
 			} else {
 				tx.b.DropMeta(string(text))
 			}
+			continue
+		case rowApart:
+			tx.digest.Write(tx.keptRows[r.id-1])
+			tx.b.gather(r.rev, tx.keptRows[r.id-1][rowKeyLen:])
+			tx.keptRows[r.id-1] = nil
 			continue
 		case 'p':
 			op := b.SetDeferred(patchKeyLen, r.to-r.from)
