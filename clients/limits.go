@@ -50,6 +50,7 @@ func (svc *Service) applyConf([]string) {
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.histograms.Store(view.Bool("latency-tracking"))
+	svc.scripts.limit(svc.memory, view.Bytes("script-memory-max"))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))
 }
 

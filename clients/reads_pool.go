@@ -94,6 +94,12 @@ func (svc *Service) answerSlowly(op *readOp) [][]byte {
 	if op.ready {
 		return [][]byte{op.raw}
 	}
+	if e := op.entry; e != nil && e.Group == "scripting" && e.Keys.Counted > 0 {
+		if turn := svc.scripts.begin(); turn != nil {
+			svc.pool.Aside(func() { <-turn })
+		}
+		defer svc.scripts.end()
+	}
 	reply := svc.readSlowly(op, op.s.protoOf(op))
 	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.mute {
 		svc.stats.ErrorReply(first[1:])
@@ -172,6 +178,11 @@ func (svc *Service) readPast(op *readOp, call *command.ReadCall, p resp.Protocol
 	v, _ := op.answer(svc, call, &view, svc.mono())
 	var reply [][]byte
 	view.Apart(func() { reply = v.Pieces(p) })
+	if shared := view.SharedBudget(); shared != nil {
+		for _, piece := range reply {
+			shared.Sent(len(piece))
+		}
+	}
 	view.Release()
 	return reply
 }

@@ -105,6 +105,7 @@ type Service struct {
 	waiters  waiters
 	large    *large.Runner
 	holds    large.Holds
+	scripts  scriptTurns
 	led      int64 // monotonic nanoseconds; when this node last knew a leader. Only Tidy uses it
 }
 

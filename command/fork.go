@@ -40,8 +40,40 @@ func (s *Spec) BeginOn(f *keyspace.Fork, argv [][]byte) {
 	f.NextCommand()
 }
 
-// forkDiscount makes the commands of a script on a fork count an eighth, since no other client waits for them.
-const forkDiscount = 3
+// No other client waits for a script on a fork, so its commands count an eighth. The steps that it saves must fit into the request's budget,
+// beside its own limit. So it runs no longer than another request may.
+const (
+	forkShare = 8
+	// stepsOfAccess is what finding a key and an element takes beyond the steps that a script pays for them in apply.
+	stepsOfAccess = 130
+	// stepsSpared is what the change of a counter saves in any case. It is the quickest write on a fork, and a million fit into the default limit.
+	stepsSpared = 160
+)
+
+// discount is what a script on a fork has saved.
+type discount struct {
+	limit  int64 // of the script's steps
+	saved  int64 // at the cost of the budget
+	spared bool  // the last command has changed a counter
+}
+
+// counts reports whether the command changes a counter.
+func (s *Spec) counts() bool {
+	return s.Name == "INCR" || s.Name == "INCRBY" || s.Name == "DECR" || s.Name == "DECRBY"
+}
+
+// discounted returns what the steps of the last command count for.
+func (n *Nested) discounted(steps int) int {
+	d, least := &n.discount, steps/forkShare
+	if d.spared {
+		steps, d.spared = max(steps-stepsSpared, least), false
+	} else {
+		steps += stepsOfAccess
+	}
+	saves := max(min(int64(steps-least), n.Tx.Budget().Limit()-d.limit-d.saved), 0)
+	d.saved += saves
+	return steps - int(saves)
+}
 
 // fitToRequest adapts a run to a fork or a trial, and reports whether a trial has lowered its steps.
 func (e *nested) fitToRequest(r *script.Run) bool {
@@ -50,7 +82,7 @@ func (e *nested) fitToRequest(r *script.Run) bool {
 		return false
 	}
 	if e.fork = e.Tx.Fork(); e.fork != nil {
-		r.Discount = forkDiscount
+		r.Discount, e.discount = e.discounted, discount{limit: r.Limits.Steps}
 	}
 	steps := e.Tx.TrialSteps()
 	if steps == 0 || steps >= r.Limits.Steps {

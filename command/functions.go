@@ -2,10 +2,10 @@ package command
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/script"
@@ -156,7 +156,7 @@ func functionList(c *ReadCall) (resp.Value, error) {
 	var list []resp.Value
 	all := c.Scripting.shelfOf(c.View.Libraries(), c.View.ScriptLimits())
 	for _, stored := range c.View.Libraries() {
-		if pattern != nil && !glob.Match(pattern, []byte(stored.Name)) {
+		if pattern != nil && !c.View.Matches(pattern, []byte(stored.Name)) {
 			continue
 		}
 		l := all.libraries[stored.Name]
@@ -221,7 +221,10 @@ func functionRestore(c *WriteCall) (resp.Value, error) {
 	case c.Is(3, "FLUSH"):
 		c.Tx.FlushLibraries()
 	}
-	codes, err := keyspace.ParseLibraries(c.At(2))
+	codes, err := c.Tx.ParseLibraries(c.At(2))
+	if errors.Is(err, keyspace.ErrScriptsFull) {
+		return resp.None, errScriptsFull
+	}
 	if err != nil {
 		return resp.None, err
 	}

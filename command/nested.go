@@ -41,6 +41,8 @@ type Nested struct {
 	view  keyspace.View
 	work  keyspace.Work // steps of the last call
 
+	discount discount // on a fork
+
 	witness   Witness // nil if nobody waits for the script's reply
 	lastError []byte  // not reported to the witness yet
 
@@ -51,7 +53,7 @@ type Nested struct {
 // forget drops everything that belongs to one run.
 func (n *Nested) forget() {
 	n.Tx, n.View, n.rests, n.readOnly, n.short = nil, nil, false, false, ""
-	n.slot = 0
+	n.slot, n.discount = 0, discount{}
 	n.read.forget()
 	n.write, n.view = WriteCall{}, keyspace.View{}
 	n.fork, n.work, n.witness, n.lastError = nil, 0, nil, n.lastError[:0]
@@ -157,6 +159,7 @@ func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	}
 	if err == nil {
 		n.short = "" // a script that has begun to write may finish its work
+		n.discount.spared = n.fork != nil && spec.counts()
 	}
 	if err != nil && err != ErrBlocked { // a command that would wait replies at once
 		return ErrorReply(err)

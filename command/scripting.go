@@ -184,7 +184,7 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 	tried := e.fitToRequest(&r)
 	before := budget.Add(limits.Steps) // they stay spent if a command ends the script by a panic
 	v, err := s.start(e, &r)
-	budget.Settle(before, e.engine.Steps())
+	budget.Settle(before, e.engine.Steps()+e.discount.saved)
 	if tried && e.failsTrial(err) {
 		s.give(e)
 		return resp.None, keyspace.ErrTooSlow
@@ -199,6 +199,10 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 	e.answered(v)
 	s.give(e)
 	if err != nil {
+		var limit *script.LimitError
+		if budget != nil && errors.As(err, &limit) && limit.Resource != script.Steps {
+			budget.Made(limit.Limit)
+		}
 		return resp.None, endedScript(err)
 	}
 	return v, nil

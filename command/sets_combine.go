@@ -58,6 +58,7 @@ func showSets(c *ReadCall, how keyspace.Combine) (resp.Value, error) {
 	list := c.items(0)
 	c.View.Unlocked(func() {
 		how(sets, func(name []byte) bool {
+			c.View.Replies(1)
 			list.add(resp.Bulk(name))
 			return true
 		})

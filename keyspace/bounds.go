@@ -41,14 +41,16 @@ type bounds struct {
 	stringBytes  int   // of one string
 	resultBytes  int64 // of one request
 	requestSteps int64 // see Budget
+	blockSteps   int64 // in its place for a MULTI block
 }
 
 func boundsOf(config map[string]string) bounds {
-	b := bounds{StringBytesMax, math.MaxInt64, requestStepsMost}
+	b := bounds{StringBytesMax, math.MaxInt64, requestStepsMost, requestStepsMost}
 	for name, value := range config { // the minimum does not depend on the order
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n > 0 && strings.HasPrefix(name, memoryPrefix) {
 			b.resultBytes = min(b.resultBytes, n/resultShare)
 			b.requestSteps = min(b.requestSteps, max(n/memoryOfStep, requestStepsLeast))
+			b.blockSteps = min(b.blockSteps, max(n/memoryOfStep, requestStepsLeast)/blockShare)
 		}
 	}
 	if n, err := strconv.ParseInt(config["proto-max-bulk-len"], 10, 64); err == nil && n > 0 {
@@ -58,7 +60,7 @@ func boundsOf(config map[string]string) bounds {
 		b.resultBytes = n
 	}
 	if n, err := strconv.ParseInt(config["request-steps-max"], 10, 64); err == nil && n > 0 {
-		b.requestSteps = n
+		b.requestSteps, b.blockSteps = n, n
 	}
 	return b
 }
@@ -94,10 +96,17 @@ func (tx *Tx) take(n int) {
 // longElement is the length from which the fixed cost of a change does not cover an element's copy on its way to disk.
 const longElement = 1 << 10
 
+// What a request owes for storing much: see Budget.owe.
+const (
+	stepsOfStoredByte = 2   // of a long element, which is copied several times on its way to disk
+	stepsOfStored     = 800 // an element of a key that is made as a whole; more than that key adds to the budget
+)
+
 // takeElement counts the bytes of a long element a second time, as those of a string are.
 func (tx *Tx) takeElement(bytes int) {
 	if bytes >= longElement && tx.work.budget != nil {
 		tx.mv.Allowance().Take(bytes)
+		tx.work.budget.owe(bytes * stepsOfStoredByte)
 	}
 }
 

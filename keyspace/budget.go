@@ -21,6 +21,7 @@ const (
 	memoryOfStep      = 8
 	requestStepsLeast = 100_000_000
 	requestStepsMost  = 2_000_000_000
+	blockShare        = 2 // a MULTI block has two budgets, for its writes and for its reads, so each has half of that default
 
 	grantLeast = 16 // smaller collections add nothing
 	grantsMax  = 64 // that wait to be added
@@ -34,10 +35,14 @@ var ErrTooSlow = errors.New("keyspace: request takes more steps than it may")
 type Budget struct {
 	spent, limit int64
 	before       int64 // steps that were spent before the present call of a script, which has its own limit for the sum
+	owed, due    int64 // steps of the present command, and of earlier ones, that count only if a later one does the same kind of work
 	trial        int64 // see Tx.Try; 0 if the request is no trial. Collections add nothing to the limit of one
 
 	waiting []grant                // few requests come near their limit, so grants are added only then
 	granted map[mvcc.Revision]bool // sources that are part of limit
+
+	commands int         // that have begun, with those of scripts
+	cold     *coldValues // nil until the request keeps one
 }
 
 // grant is what a collection or a keyspace adds to a budget.
@@ -48,14 +53,15 @@ type grant struct {
 
 // Reset begins a request with that many steps.
 func (b *Budget) Reset(steps int64) {
-	b.spent, b.limit, b.before, b.trial, b.waiting = 0, steps, 0, 0, b.waiting[:0]
-	if b.granted != nil {
-		b.granted = nil
+	b.spent, b.limit, b.before, b.owed, b.due, b.trial, b.commands, b.waiting = 0, steps, 0, 0, 0, 0, 0, b.waiting[:0]
+	if b.granted != nil || b.cold != nil {
+		b.granted, b.cold = nil, nil
 	}
 }
 
 // BeginCommand panics with ErrTooSlow if the commands before have exceeded the budget.
 func (b *Budget) BeginCommand() {
+	b.due, b.owed, b.commands = b.due+b.owed, 0, b.commands+1
 	if b.before = 0; b.spent > b.limit {
 		b.judge()
 	}
@@ -65,11 +71,43 @@ func (b *Budget) BeginCommand() {
 func (b *Budget) BeginCall() {
 	if b != nil {
 		b.before = b.spent
+		b.commands++
 	}
 }
 
-// Wasted counts a reply of that many bytes that was made and dropped. Only later commands are refused for it.
-func (b *Budget) Wasted(bytes int64) { b.spent += bytes / bytesCopiedOfStep }
+// Made counts that many bytes of a reply or of a script's values. Only later commands are refused for them.
+func (b *Budget) Made(bytes int64) { b.spent += bytes / bytesCopiedOfStep }
+
+// Sent is Made for a reply that is not kept in memory. The default budget of a MULTI block then ends at a quarter of a member's memory, as
+// its other replies do.
+func (b *Budget) Sent(bytes int) { b.Made(int64(bytes) / blockShare) }
+
+// Exceeded reports whether further writes of the request are refused for their steps.
+func (tx *Tx) Exceeded() bool {
+	b := &tx.space.budget
+	return b.spent > b.limit && b.spent > b.Limit()
+}
+
+// shortShare is the part of a request's steps that Shorten leaves.
+const shortShare = 16
+
+// Shorten leaves only a small part of a request's steps, beside those for further keys. b may be nil.
+func (b *Budget) Shorten(steps int64) {
+	if b != nil {
+		b.limit = min(b.Limit(), b.spent+steps/shortShare)
+	}
+}
+
+// owe counts the steps for storing much. They are spent when a later command stores much too. So one command may write all that the
+// allowance permits, and an EXPIRE behind it is not refused.
+func (b *Budget) owe(steps int) {
+	if b == nil {
+		return
+	}
+	due := b.due
+	b.owed, b.due = b.owed+int64(steps), 0
+	b.spend(due)
+}
 
 // spendMax keeps sums from overflowing. A client may ask for 2^63 random members.
 const spendMax = 1 << 40
@@ -129,6 +167,14 @@ func (v *View) SpendFrom(b *Budget) { v.work.budget = b }
 
 // RequestSteps returns the steps with which the budget of a request begins.
 func (s *Space) RequestSteps() int64 { return s.bounds.requestSteps }
+
+// BlockSteps is RequestSteps for a MULTI block.
+func (s *Space) BlockSteps() int64 { return s.bounds.blockSteps }
+
+// BeginBlock gives the request the budget of a MULTI block.
+func (tx *Tx) BeginBlock() {
+	tx.space.budget.limit = min(tx.space.budget.limit, tx.space.bounds.blockSteps)
+}
 
 // RequestSteps is Space.RequestSteps.
 func (v *View) RequestSteps() int64 { return v.space.bounds.requestSteps }

@@ -46,6 +46,7 @@ type elements struct {
 	typ  mvcc.Type
 	it   mvcc.Item
 	live bool // the key exists
+	anew bool // the command makes it as a whole
 }
 
 // elements finds the collection at key; an absent one is no error.
@@ -59,7 +60,7 @@ func (tx *Tx) elements(key []byte, t mvcc.Type) (e elements, err error) {
 
 // newElements returns an absent collection at key. Its first element supersedes whatever the key has.
 func (tx *Tx) newElements(key []byte, t mvcc.Type) elements {
-	return elements{tx: tx, key: key, typ: t}
+	return elements{tx: tx, key: key, typ: t, anew: true}
 }
 
 // now returns the present collection. The key must be live. What the collection returns is valid until the next change.
@@ -110,6 +111,9 @@ func (e *elements) Reserve(n int) {
 
 // put adds or supersedes an element, and reports whether it added one. It copies the element.
 func (e *elements) put(el mvcc.Element) bool {
+	if e.anew {
+		e.tx.work.budget.owe(stepsOfStored)
+	}
 	if !e.live {
 		e.make(HintCompact)
 	}
@@ -211,11 +215,7 @@ func (tx *Tx) ElementValue(e *mvcc.Element) []byte {
 	if e.Cold == 0 {
 		return e.Value
 	}
-	b, err := tx.mv.LoadElement(e)
-	if err != nil {
-		panic(&DiskError{err})
-	}
-	return b
+	return tx.work.budget.coldValue(e, tx.mv.LoadElement)
 }
 
 // ElementValue returns the value of an element of a collection that this view opened. If a cold value may not be read, the view notes NeedDisk
@@ -229,11 +229,7 @@ func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 		return nil
 	}
 	v.loads(e.Cold)
-	b, err := c.Load(e)
-	if err != nil {
-		panic(&DiskError{err})
-	}
-	return b
+	return v.work.budget.coldValue(e, c.Load)
 }
 
 // ElementIs reports whether an element has that value. It reads the disk only if the lengths are equal.
@@ -251,6 +247,7 @@ const copiedAtOnce = 1024
 // copyElements makes dest a collection with the elements of an item. Each element is a change.
 func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 	n := tx.mv.Collection(it).Len()
+	tx.work.budget.owe(n * stepsOfStored)
 	tx.mv.Reserve(1 + n)
 	made := tx.mv.Make(to, dest, it.Attr)
 	if it.Type == mvcc.Stream {

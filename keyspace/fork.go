@@ -120,3 +120,18 @@ func (v *View) Size(key []byte) int {
 	}
 	return it.Len / BytesOfChange
 }
+
+// ForkChanged reports whether a request on a fork has made changes since a mark.
+func (tx *Tx) ForkChanged(since *Mark) bool { return tx.space.fork.Progress() != since.progress }
+
+// Spending is what a request has taken of its budget and its allowance.
+type Spending struct {
+	budget    Budget
+	allowance mvcc.Allowance
+}
+
+// Spending returns what the request has taken so far.
+func (tx *Tx) Spending() Spending { return Spending{tx.space.budget, tx.allowance} }
+
+// SetSpending continues from what the same request had taken on an earlier fork.
+func (tx *Tx) SetSpending(s Spending) { tx.space.budget, tx.allowance = s.budget, s.allowance }

@@ -14,8 +14,27 @@ import (
 // keptMax is how many reads may wait with their keys. Further ones run in apply.
 const keptMax = 4096
 
+// What keeping counts for. The read itself counts when it runs.
+const (
+	stepsOfKeeping = 30_000 // so that the least budgets end before keptMax
+	stepsOfKept    = 400    // for each key
+)
+
+// KeepingSteps returns what it counts for to keep so many keys.
+func KeepingSteps(keys int) int64 { return stepsOfKeeping + int64(keys)*stepsOfKept }
+
+// SharedBudget returns the Budget of the view's kept keys, or nil.
+func (v *View) SharedBudget() *Budget {
+	if v.kept == nil {
+		return nil
+	}
+	return v.kept.Budget
+}
+
 // KeptKeys is some keys as they were at one moment. It ends with Space.Resume or Drop.
 type KeptKeys struct {
+	Budget *Budget // shared by the reads of one transaction, which run one after the other; nil for other reads
+
 	set  *keptSet
 	db   uint32
 	now  int64
@@ -36,7 +55,7 @@ type keptSet struct {
 }
 
 // Keep keeps the keys at some positions of args. The view must be of the present. It returns nil if the keys or the waiting reads are too
-// many, or if a string is on disk only.
+// many, or if a string is on disk only and the view has not read it.
 func (v *View) Keep(args [][]byte, positions []int) *KeptKeys {
 	set := &v.space.kept
 	set.mu.Lock()
@@ -46,7 +65,7 @@ func (v *View) Keep(args [][]byte, positions []int) *KeptKeys {
 	}
 	k := &KeptKeys{set: set, db: v.db, now: v.now, keys: map[string]keptKey{}, held: holdings{pause: v.space.Store.Pause()}}
 	for _, at := range positions {
-		if it, ok := v.Glance(args[at]); ok && !k.add(v.mv, it) {
+		if it, ok := v.Glance(args[at]); ok && !k.add(v, it) {
 			k.held.release()
 			return nil
 		}
@@ -58,20 +77,24 @@ func (v *View) Keep(args [][]byte, positions []int) *KeptKeys {
 	return k
 }
 
-func (k *KeptKeys) add(mv mvcc.View, it mvcc.Item) (ok bool) {
+func (k *KeptKeys) add(v *View, it mvcc.Item) (ok bool) {
 	key, again := k.keys[string(it.Key)]
 	switch {
 	case again:
 		return true
 	case it.Cold:
-		return false
+		value, ok := v.loaded.find(&it)
+		if !ok {
+			return false
+		}
+		key.value = mvcc.HoldLoaded(value)
 	case it.Type == mvcc.String:
-		key.value = mv.HoldValue(it)
+		key.value = v.mv.HoldValue(it)
 		k.held.values = append(k.held.values, key.value)
 		it.Cold = true // so that Peek asks for it
 	default:
 		var err error
-		if key.elements, err = mv.Hold(it, k.held.pause); err != nil {
+		if key.elements, err = v.mv.Hold(it, k.held.pause); err != nil {
 			return false
 		}
 		k.held.collections = append(k.held.collections, key.elements)

@@ -187,6 +187,9 @@ func (l *List) is(e *mvcc.Element, item []byte) bool {
 		return false
 	}
 	l.tx.work.read(len(item))
+	if len(item) >= coldLeast {
+		l.tx.work.budget.mayLoad(l.Len(), len(item))
+	}
 	return string(l.value(e)) == string(item)
 }
 

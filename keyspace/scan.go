@@ -39,6 +39,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 			return false
 		}
 		if v.Matches(pattern, it.Key) && v.live(&it) {
+			v.work.more(stepsOfReply)
 			keys = grown(keys, v.stay(it.Key))
 		}
 		return true
@@ -140,7 +141,10 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 // scan calls the kind of scan that fits this view.
 func (v *View) scan(cursor uint64, count int, fn func(mvcc.Item)) (next uint64) {
 	if v.replicated {
-		return v.mv.ScanReplicated(v.ks, cursor, count, fn)
+		return v.mv.ScanReplicated(v.ks, cursor, count, func(it mvcc.Item) {
+			v.work.more(stepsOfLookup) // the order of hashes passes all over the memory
+			fn(it)
+		})
 	}
 	return v.mv.Scan(v.ks, cursor, count, fn)
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -133,10 +134,36 @@ func (v *View) DumpLibraries() []byte {
 	return rdb.AppendFunctions(nil, codes)
 }
 
-// ParseLibraries reads a payload that DumpLibraries or Redis wrote.
+// ParseLibraries reads a payload that DumpLibraries or Redis wrote. It returns ErrScriptsFull if the libraries are more than can be stored.
 func ParseLibraries(payload []byte) (codes []string, err error) {
-	codes, err = rdb.DecodeFunctions(payload)
+	return parseLibraries(payload, scriptsBytesMax)
+}
+
+// ParseLibraries is the function ParseLibraries for a request, whose budget pays for the texts. A short payload may expand to long ones.
+func (tx *Tx) ParseLibraries(payload []byte) (codes []string, err error) {
+	if !tx.Since(SemanticsOfWork) {
+		return parseLibraries(payload, math.MaxUint64)
+	}
+	codes, err = ParseLibraries(payload)
+	bytes := 0
+	for _, code := range codes {
+		bytes += len(code)
+	}
+	if err != nil {
+		bytes = min(len(payload)*expansionMax, scriptsBytesMax)
+	}
+	tx.work.budget.Add(int64(bytes / bytesCopiedOfStep))
+	return codes, err
+}
+
+// expansionMax is how many bytes one byte of a compressed text can stand for.
+const expansionMax = 88
+
+func parseLibraries(payload []byte, most uint64) (codes []string, err error) {
+	codes, err = rdb.DecodeFunctionsWithin(most, payload)
 	switch {
+	case errors.Is(err, rdb.ErrLimit):
+		return nil, ErrScriptsFull
 	case errors.Is(err, rdb.ErrVersion), errors.Is(err, rdb.ErrChecksum):
 		return nil, ErrDumpSum
 	case err != nil:

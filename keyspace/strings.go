@@ -189,7 +189,7 @@ func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
 	}
 	n += delta
 	var digits [intBytesMax]byte
-	tx.Put(key, a, strconv.AppendInt(digits[:0], n, 10))
+	tx.putFound(tx.ks, key, a, strconv.AppendInt(digits[:0], n, 10))
 	tx.Notify(ClassString, "incrby", key)
 	return n, nil
 }

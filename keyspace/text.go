@@ -67,12 +67,19 @@ func (t Text) Read(dst []byte, at int) {
 	}
 }
 
+// sparseLeast is the length from which the copy of a text leaves out its gaps.
+const sparseLeast = 64 << 20
+
 // Bytes returns all of the text in one slice.
 func (t Text) Bytes() (b []byte) {
 	if t.held == nil {
 		return t.plain
 	}
 	t.v.Unlocked(func() {
+		if t.Len() >= sparseLeast {
+			b = t.held.Sparse()
+			return
+		}
 		b = make([]byte, t.Len())
 		t.held.Read(b, 0)
 	})

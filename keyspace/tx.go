@@ -151,6 +151,11 @@ func (tx *Tx) put(ks mvcc.Keyspace, key []byte, a mvcc.Attr, value []byte) {
 	if tx.overdue {
 		tx.lookup(ks, key)
 	}
+	tx.putFound(ks, key, a, value)
+}
+
+// putFound is put for a key that was looked up just now.
+func (tx *Tx) putFound(ks mvcc.Keyspace, key []byte, a mvcc.Attr, value []byte) {
 	tx.overdue = tx.overdue || a.Deadline != 0 && a.Deadline <= tx.passed
 	tx.mv.Put(ks, key, a, value)
 	if tx.told&ClassNew != 0 {

@@ -37,7 +37,15 @@ func (m meter) count(steps int) {
 	m.budget.spend(int64(steps))
 }
 
-func (m meter) walk(n int)     { m.count(n * stepsOfWalk) }
+// twice is count for work that takes about twice the steps that scripts have always paid for it. The budget pays all.
+func (m meter) twice(steps int) {
+	if m.steps != nil {
+		*m.steps += Work(steps)
+	}
+	m.budget.spend(2 * int64(steps))
+}
+
+func (m meter) walk(n int)     { m.twice(n * stepsOfWalk) }
 func (m meter) lookUp(n int)   { m.count(n * stepsOfLookup) }
 func (m meter) read(bytes int) { m.count(bytes / bytesOfStep) }
 
@@ -60,15 +68,21 @@ func (v *View) CountWork(w *Work) { v.work.steps = w }
 // Walked counts n elements or keys that were passed.
 func (v *View) Walked(n int) { v.work.walk(n) }
 
+// Replies counts n elements of a reply whose length was not known beforehand. Scripts count their replies themselves.
+func (v *View) Replies(n int) { v.work.budget.spend(int64(n) * stepsOfReply) }
+
 // Read counts the bytes of a string that were read.
 func (v *View) Read(bytes int) { v.work.read(bytes) }
 
 // Copies counts bytes that a command is about to copy, for its reply or its result.
 func (tx *Tx) Copies(bytes int) { tx.work.more(bytes / bytesCopiedOfStep) }
 
+// stepsOfTry is for each byte of a pattern that is tried.
+const stepsOfTry = 2
+
 // Matches reports whether a name matches a pattern. That may take the product of their lengths, so its steps are counted.
 func (v *View) Matches(pattern, name []byte) bool {
-	return glob.MatchCounted(pattern, name, v.work.more)
+	return glob.MatchCounted(pattern, name, func(tried int) { v.work.more(tried * stepsOfTry) })
 }
 
 // Computes counts n elements for which a place or a distance is computed.

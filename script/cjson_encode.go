@@ -88,7 +88,7 @@ func (w *jsonWriter) text(s string) {
 	w.AddByte('"')
 	done := 0
 	for i := range len(s) {
-		if escaped := jsonEscape(s[i]); escaped != "" {
+		if escaped := jsonEscapes[s[i]]; escaped != "" {
 			w.Work(workOfEscape)
 			w.Add(s[done:i])
 			w.Add(escaped)
@@ -98,6 +98,14 @@ func (w *jsonWriter) text(s string) {
 	w.Add(s[done:])
 	w.AddByte('"')
 }
+
+// jsonEscapes has jsonEscape of each byte.
+var jsonEscapes = func() (all [256]string) {
+	for c := range all {
+		all[c] = jsonEscape(byte(c))
+	}
+	return all
+}()
 
 // jsonEscape returns the escape sequence of a byte, or "" if it needs none.
 func jsonEscape(c byte) string {

@@ -11,7 +11,7 @@ import (
 const (
 	stepsReplied = 4  // for each value of a script's reply
 	bytesReplied = 48 // for each value in a list of a reply, and its encoding
-	workReplied  = 10
+	workReplied  = 30
 	replyDepth   = 7995 // levels of a script's reply, as in Redis
 )
 
@@ -136,7 +136,7 @@ func (e *Engine) fromReply(c *lua.Call) lua.Value {
 		return e.lists[e.listed-1].FillGaps(c.State, e.texts)
 	}
 	cost := len(e.reply) * costOfReplyMax
-	v, _ := replied{c, e.proto == resp.RESP2 && c.Ample(cost, cost)}.value(e.reply)
+	v, _ := replied{c, e.proto == resp.RESP2 && c.Ample(cost, cost), e.run.Discount}.value(e.reply)
 	return v
 }
 
@@ -177,6 +177,26 @@ func head(b []byte) (line, rest []byte) {
 type replied struct {
 	*lua.Call
 	sized bool // lists may get their final size at once: they have no nil, and no limit is near
+
+	discount func(steps int) int // see Run.Discount
+}
+
+// A long list is encoded, read again, and passed by the collector while it grows.
+const (
+	elementsFree  = 16
+	workOfElement = 80
+)
+
+// many charges for a list of n elements.
+func (c replied) many(n int) {
+	if n <= elementsFree {
+		return
+	}
+	steps := (n - elementsFree) * workOfElement
+	if c.discount != nil {
+		steps = c.discount(steps)
+	}
+	c.Work(steps)
 }
 
 // value returns the first value in b, and what follows it.
@@ -219,6 +239,7 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 		if n < 0 {
 			return lua.False, rest
 		}
+		c.many(n)
 		var t *lua.Table
 		if c.sized {
 			t = c.NewList(n)
@@ -238,6 +259,7 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 }
 
 func (c replied) pairs(kind byte, n int, rest []byte) (lua.Value, []byte) {
+	c.many(n)
 	t, name := c.NewTable(0, 0), "map"
 	if kind == '~' {
 		name = "set"

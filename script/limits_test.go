@@ -26,7 +26,7 @@ func TestDecodersKeepLimits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = s.Run(s.Load(chunk), lua.Limits{Steps: 30_000_000, Bytes: 16 << 20, Strict: true})
+		_, err = s.Run(s.Load(chunk), lua.Limits{Steps: 50_000_000, Bytes: 16 << 20, Strict: true})
 		var limit *lua.LimitError
 		if !errors.As(err, &limit) || limit.Resource != c.want {
 			steps, bytes := s.Used()

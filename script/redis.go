@@ -116,21 +116,29 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 		fail("ERR Lua redis lib command arguments must be strings or integers")
 		return
 	}
-	c.Charge(stepsCommand>>e.run.Discount + size/bytesOfCommandsStep)
+	ahead := stepsCommand
+	if e.run.Discount != nil {
+		ahead = 0
+	}
+	c.Charge(ahead + size/bytesOfCommandsStep)
 	reply := e.commands.Call(e.argv, e.proto)
+	work := e.commands.Work()
+	if e.run.Discount != nil {
+		work = e.run.Discount(stepsCommand + work)
+	}
 	if e.strict && reply.Longer(buffersKeepMax) {
 		e.roomForReply(c, reply)
 	}
 	e.reply = reply.Append(e.reply[:0], e.proto) // copied before anything is charged, since that may pause the script and invalidate the reply
 	if reply.IsError() && raises {
-		c.Charge(e.commands.Work())
+		c.Charge(work)
 		raise(c, string(e.reply[1:len(e.reply)-2]))
 	}
-	c.Charge(e.commands.Work()>>e.run.Discount + len(e.reply)/bytesOfCommandsStep)
+	c.Charge(work + len(e.reply)/bytesOfCommandsStep)
 	c.HoldAll()
 	c.Return(e.fromReply(c))
 	if len(e.reply) > buffersKeepMax {
-		c.Work(len(e.reply) / bytesOfCommandsStep)
+		c.Work(len(e.reply) / bytesPerStep) // it was copied to new memory several times
 		e.reply = nil
 	}
 }
@@ -158,14 +166,16 @@ func (e *Engine) roomForArguments(c *lua.Call) {
 		return
 	}
 	e.paid = true
-	size := 0
+	size, digits := 0, 0
 	for _, v := range c.Args() {
 		if s, is := v.Text(); is {
 			size += len(s)
 		} else {
-			size += numberLenMax
+			f, _ := v.Number()
+			size, digits = size+numberLenMax, digits+lua.FormatSteps(f)
 		}
 	}
+	c.Charge(digits)
 	c.Grow(size)
 	c.Charge(size / bytesPerStep)
 	if size > cap(e.text) {

@@ -55,7 +55,8 @@ type execution struct {
 	write command.WriteCall
 	view  keyspace.View
 	row   []byte
-	gap   *LocalOp // the last command of the MULTI block, if it is a read that was put off
+	gap   *LocalOp         // the last command of the MULTI block, if it is a read that was put off
+	late  *keyspace.Budget // of such reads; nil if the block has had none
 	edits []mvcc.Edit
 
 	client []byte // name of the client of the present request; nil if it is not known

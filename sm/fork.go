@@ -85,6 +85,16 @@ type Fork struct {
 // Fork runs a job on the caller's goroutine, beside Apply. estimate is this node's estimate of log time, and scripts end when stop returns
 // true. Fork returns nil if the request has to run in apply. Otherwise Close must follow.
 func (m *Machine) Fork(j *Job, estimate int64, seed uint64, stop func() bool) *Fork {
+	refused := refusals{byWrite: map[int]refusal{}}
+	for {
+		refused.writes, refused.another = 0, false
+		if f := m.forkOnce(j, &refused, estimate, seed, stop); f != nil || !refused.another {
+			return f
+		}
+	}
+}
+
+func (m *Machine) forkOnce(j *Job, refused *refusals, estimate int64, seed uint64, stop func() bool) *Fork {
 	f := &Fork{job: j.ID}
 	if m.Follows() || m.Beside(func(real *keyspace.Space) error {
 		real.Store.RLock()
@@ -92,7 +102,7 @@ func (m *Machine) Fork(j *Job, estimate int64, seed uint64, stop func() bool) *F
 		real.Store.RUnlock()
 		defer f.keys.Detach()
 		f.keys.Tx.CountFrom(min(estimate, wallMax))
-		return f.run(m, j)
+		return f.run(m, j, refused)
 	}) != nil {
 		f.Close()
 		return nil
@@ -101,8 +111,8 @@ func (m *Machine) Fork(j *Job, estimate int64, seed uint64, stop func() bool) *F
 }
 
 // run runs the request as apply does, with a Machine that notes its callbacks for later.
-func (f *Fork) run(real *Machine, j *Job) (err error) {
-	m := &Machine{scripting: real.scripting, forked: true, o: Options{
+func (f *Fork) run(real *Machine, j *Job, refused *refusals) (err error) {
+	m := &Machine{scripting: real.scripting, forked: true, refusals: refused, o: Options{
 		Table: real.o.Table, Redirect: real.o.Redirect, ReplyMax: real.o.ReplyMax, Audience: real.o.Audience, Rights: real.o.Rights,
 	}}
 	m.o.Cached = func(_ *LocalOp, _ []mvcc.Change, spec *command.Spec, args [][]byte) {

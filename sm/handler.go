@@ -19,6 +19,11 @@ import (
 // fault is the handler's error. Some commands wait instead of returning one: see blocks.
 func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Value, fault error) {
 	tx := c.Tx
+	if m.refusals != nil {
+		if reply, ok := m.refusals.known(tx); ok {
+			return reply, nil
+		}
+	}
 	var mark keyspace.Mark
 	tx.MarkIn(&mark)
 	// Internal commands that can be undone run the scripts of clients.
@@ -29,20 +34,20 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 		tx.Bounded(false)
 		switch {
 		case reason == nil:
+			return
 		case reason == error(keyspace.ErrTooSlow):
-			tx.Rollback(mark)
-			v, fault = command.ErrorReply(keyspace.ErrTooSlow), nil
+			v = command.ErrorReply(keyspace.ErrTooSlow)
 		case reason == error(mvcc.ErrAllowance):
-			tx.Rollback(mark)
-			v, fault = command.ErrorReply(keyspace.ErrTooMuch), nil
+			v = command.ErrorReply(keyspace.ErrTooMuch)
 		case reason == error(resp.ErrTooLong): // a reply to a script
-			tx.Rollback(mark)
-			v, fault = command.ErrorReply(command.ScriptTooMuch(tx.ScriptLimits().Bytes)), nil
+			v = command.ErrorReply(command.ScriptTooMuch(tx.ScriptLimits().Bytes))
 		default:
 			m.survive(spec, reason)
-			tx.Rollback(mark)
-			v, fault = internalError(), nil
+			v = internalError()
 		}
+		m.refusals.note(tx, &mark, v)
+		tx.Rollback(mark)
+		fault = nil
 	}()
 	if bounded && !m.x.follows { // the server that is followed has done the work already
 		tx.BeginCommand()
@@ -50,6 +55,9 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 	v, fault = spec.Write(c)
 	if fault != nil {
 		m.killed = m.killed || command.Killed(fault)
+		if m.refusals != nil && spec.RunsScript() && !m.killed { // a script keeps its writes unless it has passed a limit
+			m.refusals.note(tx, &mark, command.ErrorReply(fault))
+		}
 		tx.Rollback(mark)
 	}
 	if fault != nil && fault != command.ErrBlocked {
@@ -66,6 +74,12 @@ func blocks(fault error, again bool) bool {
 // RunRead runs a reading handler. If that returns an error or panics, or the disk cannot be read, the reply is an error. Any goroutine may call it that
 // holds the lock of the call's view.
 func (m *Machine) RunRead(c *command.ReadCall, spec *command.Spec) (v resp.Value) {
+	if shared := c.View.SharedBudget(); shared != nil {
+		c.Budget = *shared
+		v = m.runRead(c, spec, m.replyMax())
+		*shared, c.Budget = c.Budget, keyspace.Budget{}
+		return v
+	}
 	c.Budget.Reset(c.View.RequestSteps())
 	return m.runRead(c, spec, m.replyMax())
 }
@@ -99,9 +113,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 				return
 			}
 			if reason == error(mvcc.ErrAllowance) || reason == error(resp.ErrTooLong) {
-				if !hurried {
-					c.Budget.Wasted(most)
-				}
+				c.Budget.Made(most)
 				v = tooLongFor(c.View, hurried)
 				return
 			}

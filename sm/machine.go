@@ -158,6 +158,8 @@ type Machine struct {
 
 	forked bool // it runs one request on a fork, and has no state: see fork.go
 	killed bool // a script of that request was killed
+
+	refusals *refusals // nil unless forked
 }
 
 type batchID struct{ node, incarnation, number uint64 }

@@ -33,9 +33,10 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 			x.local.Out = resp.NullArray().Append(x.local.Out, op.Proto)
 		}
 	}
-	slot := 0
-	x.wrote = false
-	x.read.Budget.Reset(x.space.RequestSteps())
+	slot, short := 0, false
+	x.wrote, x.late = false, nil
+	tx.BeginBlock()
+	x.read.Budget.Reset(x.space.BlockSteps())
 	for range ops {
 		kind := x.d.byte()
 		switch {
@@ -50,12 +51,19 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 			if err := x.queued(tx, op, holds); err != nil {
 				return err
 			}
+			if !short && tx.Exceeded() { // its writes are refused from here on, so its reads need not take as long again
+				short = true
+				x.read.Budget.Shorten(x.space.BlockSteps())
+			}
 		default:
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
 		if op != nil && (len(x.local.Out)-from >= pieceBytes || x.gap != nil) {
 			x.piece(op, from)
 		}
+	}
+	if short {
+		x.late.Shorten(x.space.BlockSteps())
 	}
 	return nil
 }

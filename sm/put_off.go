@@ -49,6 +49,12 @@ func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 	}
 	v, kept := x.readOrKeep(spec, op)
 	if kept != nil {
+		if x.late == nil {
+			x.late = &keyspace.Budget{}
+			x.late.Reset(x.space.BlockSteps())
+		}
+		kept.Budget = x.late
+		x.read.Budget.Add(keyspace.KeepingSteps(len(spec.Keys.Positions(nil, x.args))))
 		x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(x.args), Late: true, Kept: kept}
 	}
 	return v

@@ -84,8 +84,8 @@ func TestRepeatedWorkIsRefused(t *testing.T) {
 func TestWorkOfTransactions(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	block := func(line string) string { return r.multi(nil, append(slices.Repeat([]string{line}, 60), "SET k v")...) }
-	r.expect(block("LREM l 0 none"), "*61|"+strings.Repeat(":0|", 50)+strings.Repeat(tooSlow, 11))
-	r.expect(block("LPOS l none"), "*61|"+strings.Repeat("$-1|", 50)+strings.Repeat(tooSlow, 10)+"+OK|")
+	r.expect(block("LREM l 0 none"), "*61|"+strings.Repeat(":0|", 25)+strings.Repeat(tooSlow, 36))
+	r.expect(block("LPOS l none"), "*61|"+strings.Repeat("$-1|", 25)+strings.Repeat(tooSlow, 35)+"+OK|")
 	r.expect(r.do("LREM l 0 none"), ":0|")
 }
 

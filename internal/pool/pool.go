@@ -33,6 +33,15 @@ func (p *Pool) Run(fn func()) {
 	}()
 }
 
+// Aside calls wait, and leaves the caller's slot to other work meanwhile. Only a function that was given to Run may call it.
+func (p *Pool) Aside(wait func()) {
+	p.Heavy(false)
+	<-p.slots
+	wait()
+	p.slots <- struct{}{}
+	p.Heavy(true)
+}
+
 // SideBySide runs job(0) to job(n-1), each on a goroutine of its own, and returns when all are done.
 func SideBySide(n int, job func(i int)) {
 	var all sync.WaitGroup

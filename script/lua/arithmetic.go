@@ -201,6 +201,7 @@ func (b *builder) unary(e *unary) eval {
 		}
 	}
 	site := b.site(e.line, name(e.of), operand{})
+	b.weight += weightOfLength
 	return func(c *Call) Value {
 		v := of(c)
 		switch v.Kind() {

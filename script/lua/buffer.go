@@ -30,6 +30,7 @@ func (b *Buffer) Room(n int) {
 		b.Hold(b.beside + b.charged)
 		b.Grow(need - b.charged)
 		b.Charge((need - b.charged) / bytesMadePerStep)
+		b.fresh(3 * b.charged) // the buffer doubles, and the earlier one is copied
 		b.charged = need
 		if b.limits.Strict {
 			b.Hold(b.beside + need)
@@ -70,5 +71,6 @@ func fitted(b []byte) string {
 func (s *State) NewPart(text string) Value {
 	s.Charge(stepsNewString + len(text)/bytesPerStep)
 	s.Grow(bytesString + len(text))
+	s.fresh(len(text))
 	return newString(strings.Clone(text))
 }

@@ -120,6 +120,8 @@ func (c *Call) atMost(site int32, a, b Value) bool {
 const (
 	comparedFree    = 256 // bytes of strings that are compared without a charge
 	comparedPerStep = 64
+
+	comparedFarPerStep = 32 // in addition, for keys beyond bytesCached
 )
 
 // equalTexts charges for long strings of equal length: only those have to be read.

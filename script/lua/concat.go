@@ -54,6 +54,8 @@ func (c *Call) join(values []Value) Value {
 		}
 	}
 	c.Grow(size)
+	c.fresh(size)
+	c.fresh(size / 4) // a longer one keeps the collector waiting while it is copied
 	b := make([]byte, 0, size)
 	for _, v := range values {
 		if v.isString() {

@@ -106,7 +106,7 @@ func (c *Call) rise(height int) {
 
 func (c *Call) growStack(bytes int) {
 	c.at()
-	c.Work(bytes / bytesMadePerStep)
+	c.Work(bytes / stackPerStep)
 	c.passing = true
 	c.Grow(bytes)
 	c.passing = false

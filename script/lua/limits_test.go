@@ -27,7 +27,7 @@ func load(t testing.TB, s *State, text string) Value {
 // TestLimits: scripts that run or allocate without end are ended, and no pcall prevents that.
 func TestLimits(t *testing.T) {
 	s := newTestState()
-	limits := Limits{Steps: 3_000_000, Bytes: 1 << 20, Strict: true}
+	limits := Limits{Steps: 6_000_000, Bytes: 1 << 20, Strict: true}
 	for _, c := range []struct {
 		text string
 		want Resource

@@ -64,8 +64,8 @@ func (s *State) metatable(v Value) *Table {
 
 // Index is v[key], with metamethods.
 func (s *State) Index(v, key Value) Value {
-	for range metaDepthMax {
-		s.Work(workOfHop)
+	for i := range metaDepthMax {
+		s.hop(i)
 		var handler Value
 		if v.isTable() {
 			t := v.table()
@@ -89,8 +89,8 @@ func (s *State) Index(v, key Value) Value {
 
 // SetIndex is v[key] = value, with metamethods. It raises an error for read-only tables.
 func (s *State) SetIndex(v, key, value Value) {
-	for range metaDepthMax {
-		s.Work(workOfHop)
+	for i := range metaDepthMax {
+		s.hop(i)
 		var handler Value
 		if v.isTable() {
 			t := v.table()
@@ -147,7 +147,7 @@ func (s *State) ToString(v Value) Value {
 	case KindBoolean:
 		return s.NewString(fmt.Sprint(v.n != 0))
 	}
-	s.Work(workOfFloat)
+	s.Work(3 * workOfFloat)
 	return s.NewString(s.address(v))
 }
 

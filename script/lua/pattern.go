@@ -140,7 +140,7 @@ const (
 const (
 	workOfPattern  = 20
 	workOfItem     = 5  // for each byte
-	workOfLongItem = 20 // for each byte of a pattern that is too long to be kept
+	workOfLongItem = 50 // for each byte of a pattern that is too long to be kept
 	bytesOfItem    = 80
 )
 

@@ -31,7 +31,7 @@ func (s *State) begin(limits Limits) {
 	s.portion()
 	s.given = min(roomMin, limits.Bytes)
 	s.room, s.made, s.passing = s.given, 0, false
-	s.serial = firstSerial
+	s.serial, s.reached = firstSerial, 0
 	s.thread, s.top, s.levels = s.main, s.root, 0
 	s.main.status = running
 }

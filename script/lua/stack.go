@@ -22,6 +22,10 @@ func (c *Call) nextPart(prepared []Value) {
 	t := c.thread
 	i := t.partsUpTo(c.prev)
 	c.Charge(workOfStretch + i/gapsPerStep)
+	if t == c.main && i >= c.reached {
+		c.reached = i + 1
+		c.Charge(workOfPart)
+	}
 	if i == len(t.parts) {
 		t.parts = append(t.parts, c.makeStretch())
 	}

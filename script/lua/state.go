@@ -26,6 +26,7 @@ type State struct {
 	root    *Call // of the main thread
 	top     *Call // the running call; scripts' functions set it before they may fail or allocate
 	highest int   // height up to which calls need not call rise
+	reached int   // further parts of the main stack that this run has used
 	levels  int   // nested calls that went through library functions
 	era     uint8 // together with walk, the number of the last count of memory
 	walk    uint16

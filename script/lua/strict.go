@@ -10,29 +10,43 @@ import (
 
 // Steps that the strict rules add.
 const (
-	workOfHop     = 3   // a table on the way of __index or __newindex
-	workOfProbe   = 2   // a look-up among the nodes of a table
-	workOfInvoke  = 8   // a call from a library or of a metamethod
-	workOfLibrary = 2   // a call of a library function
-	workOfStretch = 30  // a call that goes on in the next part of the stack
-	workOfError   = 200 // raising an error
-	workOfUnwind  = 10  // each nested Go call that an error ends
-	workOfThread  = 800 // starting a coroutine
-	workOfSwitch  = 40  // going into a coroutine and back
-	workOfEscape  = 3   // a % in a format or in a replacement
-	workOfReplace = 5   // a position that gsub tries
-	workOfInteger = 8   // writing an integer
-	workOfFloat   = 40  // writing or reading another number of up to 18 digits
+	workOfHop      = 3       // a table on the way of __index or __newindex
+	workOfFarHop   = 8       // in addition, for each one behind the first few
+	workOfVisit    = 50      // an element for which a library calls a function
+	workOfText     = 20      // a number that a library takes as a string
+	workOfProbe    = 2       // a look-up among the nodes of a table
+	workOfInvoke   = 8       // a call from a library or of a metamethod
+	workOfLibrary  = 5       // a call of a library function
+	workOfStretch  = 30      // a call that goes on in the next part of the stack
+	workOfPart     = 200_000 // the first call of a run in a further part of the stack, for the thousands of calls that fill it
+	workOfError    = 300     // raising an error
+	workOfUnwind   = 10      // each nested Go call that an error ends
+	workOfThread   = 3200    // starting a coroutine
+	workOfSwitch   = 40      // going into a coroutine and back
+	workOfEscape   = 6       // a % in a format or in a replacement
+	workOfReplace  = 10      // a position that gsub tries
+	workOfPosition = 2       // one that find, match or gmatch tries
+	workOfInteger  = 8       // writing an integer
+	workOfFloat    = 40      // writing or reading another number of up to 18 digits
 
-	gapsPerStep   = 4  // empty places that a walk over a table passes
+	gapsPerStep   = 2  // empty places that a walk over a table passes
 	valuesPerStep = 2  // values that are copied
+	stackPerStep  = 2  // bytes by which the stack of a coroutine grows
 	valuesFree    = 16 // results that take no memory worth counting
+	workOfResult  = 9  // each one of more results
+	hopsNear      = 3
+
+	// A long string takes new pages from the system, and does not fit into the processor's cache.
+	bytesCached  = 256 << 10
+	freshPerStep = 5 // bytes beyond those
+	scannedTimes = 4 // the parts of a table count so many times, since the collector reads them
 )
 
 // The weight of code is the number of its nodes on the longest way through it, without the bodies of its loops.
 const (
 	weightPerStep  = 2
-	weightOfLookup = 1  // in addition to its node
+	weightOfLookup = 2  // in addition to its node
+	weightOfLength = 3  // likewise
 	weightOfCell   = 12 // a captured local is allocated
 	nilsPerWeight  = 4  // registers that are cleared
 )
@@ -64,6 +78,20 @@ func (s *State) Take(bytes int) {
 	}
 }
 
+// fresh charges for the memory of a string or buffer that is about to be made.
+func (s *State) fresh(bytes int) {
+	if bytes > bytesCached {
+		s.Work((bytes - bytesCached) / freshPerStep)
+	}
+}
+
+// hop charges for a table on the way of __index or __newindex, after so many others.
+func (s *State) hop(before int) {
+	if s.Work(workOfHop); before >= hopsNear {
+		s.Work(workOfFarHop)
+	}
+}
+
 // Keep counts a value, and a number of bytes, as in use until the run ends. It is for what the program stores outside of the state.
 func (s *State) Keep(v Value, bytes int) {
 	if s.limits.Strict {
@@ -79,7 +107,7 @@ func (s *State) Exhaust() { s.stop(Bytes) }
 func (c *Call) giveOut() {
 	c.give(c.out)
 	if n := len(c.out); n > valuesFree {
-		c.Work(n)
+		c.Work(n * workOfResult)
 		c.Take(n * bytesSlot)
 	}
 }
@@ -102,7 +130,7 @@ func (s *State) ToNumber(v Value) (f float64, ok bool) {
 // ToText is the function ToText with a charge for writing a number.
 func (s *State) ToText(v Value) (text string, ok bool) {
 	if v.isNumber() {
-		s.Work(FormatSteps(v.float()))
+		s.Work(workOfText + FormatSteps(v.float()))
 	}
 	return ToText(v)
 }

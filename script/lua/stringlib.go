@@ -64,6 +64,7 @@ func stringReverse(c *Call) {
 		b.Bytes = append(b.Bytes, s[i])
 	}
 	c.Charge(len(s) / bytesAStep)
+	c.fresh(len(s))
 	c.Return(b.Value())
 }
 
@@ -84,6 +85,7 @@ func (c *Call) mapLetters(from, to byte) {
 		b.Bytes = append(b.Bytes, letter)
 	}
 	c.Charge(len(s) / bytesAStep)
+	c.fresh(len(s))
 	c.Return(b.Value())
 }
 

@@ -14,6 +14,7 @@ func (c *Call) find(places bool) {
 	text, pattern := c.Text(1), c.Text(2)
 	from := min(max(position(c.OptInt(3, 1), len(text))-1, 0), len(text))
 	if places {
+		c.Work(len(pattern) / bytesAStep)
 		start, _, _ := strings.Cut(pattern, "\x00") // Lua looks for special bytes up to the first zero byte
 		if c.Arg(4).Truth() || !strings.ContainsAny(start, special) {
 			c.Charge((len(text) - from + len(pattern)) / bytesAStep)
@@ -28,6 +29,7 @@ func (c *Call) find(places bool) {
 	pattern, anchored := strings.CutPrefix(pattern, "^")
 	m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
 	for at := from; at <= len(text); at++ {
+		c.Work(workOfPosition)
 		if end := m.matchAt(at); end >= 0 {
 			if places {
 				c.Push(Int(at + 1))
@@ -72,6 +74,7 @@ func stringGmatch(c *Call) {
 	c.Return(c.NewFunction(func(c *Call) {
 		m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
 		for at := next; at <= len(text); at++ {
+			c.Work(workOfPosition)
 			if end := m.matchAt(at); end >= 0 {
 				next = max(end, at+1)
 				m.pushCaptures(at, end, true)

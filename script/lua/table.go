@@ -168,7 +168,7 @@ func (t *Table) compares(key *str) {
 		steps := 1
 		if n.key.isString() {
 			if o := n.key.str(); len(o.text) == len(key.text) && (o.hash == key.hash || o.hash == 0 || key.hash == 0) {
-				steps += len(key.text) / comparedPerStep
+				steps += len(key.text)/comparedPerStep + max(len(key.text)-bytesCached, 0)/comparedFarPerStep
 			}
 		}
 		if t.work(steps); n.next == 0 {
@@ -390,6 +390,7 @@ func (t *Table) resize(slots, keys int) {
 	}
 	if t.owner != nil {
 		t.owner.Grow(max(slots-len(t.array), 0)*bytesSlot + nodes*bytesNode)
+		t.owner.fresh(scannedTimes * (max(slots-len(t.array), 0)*bytesSlot + nodes*bytesNode))
 	}
 	oldArray, oldNodes := t.array, t.nodes
 	if slots != len(oldArray) {

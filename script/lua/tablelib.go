@@ -36,7 +36,7 @@ func tableConcat(c *Call) {
 	b := c.NewBuffer()
 	for i := from; i <= to; i++ {
 		c.Charge(1)
-		c.Work(1)
+		c.Work(3)
 		switch v := t.GetInt(i); {
 		case v.isString():
 			b.Add(v.str().text)
@@ -68,6 +68,7 @@ func tableForeach(c *Call) {
 		if next.IsNil() {
 			return
 		}
+		c.Work(workOfVisit)
 		c.Return(next, value) // for the count of memory: f may remove them from the table
 		if results := c.Invoke(f, next, value); len(results) > 0 && !results[0].IsNil() {
 			c.Return(results[0])
@@ -82,6 +83,7 @@ func tableForeachi(c *Call) {
 	t, f := c.Table(1), c.Want(2, KindFunction)
 	n := t.Len()
 	for i := 1; i <= n; i++ {
+		c.Work(workOfVisit)
 		if results := c.Invoke(f, Int(i), t.GetInt(i)); len(results) > 0 && !results[0].IsNil() {
 			c.Return(results[0])
 			return
@@ -99,6 +101,7 @@ func tableSetn(c *Call) {
 // tableMaxn returns the largest key that is a number.
 func tableMaxn(c *Call) {
 	t := c.Table(1)
+	c.Work(workOfInvoke)
 	largest := 0.0
 	for at := 0; ; {
 		key, _, behind := t.from(at)
@@ -106,6 +109,7 @@ func tableMaxn(c *Call) {
 			break
 		}
 		c.Charge(1)
+		c.Work(4)
 		if key.isNumber() && key.float() > largest {
 			largest = key.float()
 		}
