@@ -64,7 +64,10 @@ func (n *node) dial() {
 // do sends commands at once and reads all replies. A closed connection counts as an answer, since a hard limit closes it.
 func (n *node) do(commands ...[]string) (last string) {
 	n.c.Deadline(time.Now().Add(replyIn))
-	go func(c *wire.Conn) { // a server that is busy with the first replies reads no more
+	sent := make(chan struct{})
+	defer func() { <-sent }() // the next call uses the same buffer
+	go func(c *wire.Conn) {   // a server that is busy with the first replies reads no more
+		defer close(sent)
 		for _, args := range commands {
 			c.Append(args...)
 		}

@@ -1,6 +1,7 @@
 package extremes
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -18,6 +19,7 @@ var (
 	duration = flag.Duration("duration", 0, "send requests for this long, in place of -rounds")
 	only     = flag.String("only", "", "send only requests whose description matches this regular expression")
 	findings = flag.Int("findings", 20, "stop after so many")
+	tries    = flag.Int("tries", 1, "how often a request has to be too slow, on new nodes, to be a finding; for a machine whose speed varies")
 )
 
 // roundsOfNode is how many rounds share a node. Then a new one begins with the first keys, since random commands delete and spoil them.
@@ -34,7 +36,8 @@ type request struct {
 func TestExtremes(t *testing.T) {
 	s := newSubject(t)
 	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)
-	sent, found := 0, 0
+	sent, found, doubted := 0, 0, 0
+	var history []request // of the present node
 	for round := *first; found < *findings && (sent < *rounds && *duration == 0 || time.Now().Before(end)); round++ {
 		q := randomRequest(rand.New(rand.NewPCG(*seed, uint64(round))), s.table)
 		if !wanted.MatchString(q.what) {
@@ -42,9 +45,19 @@ func TestExtremes(t *testing.T) {
 		}
 		if sent%roundsOfNode == 0 || s.spent() {
 			s.renew(round)
+			history = nil
 		}
 		sent++
 		took, err := s.try(q)
+		if errors.Is(err, errSlow) && *tries > 1 {
+			first := took
+			if took, err = s.tryAgain(history, q, *tries-1); err == nil {
+				doubted++
+				t.Logf("round %d took %s, and %s when it was repeated: %s", round, first, took, q.what)
+				took = 0
+			}
+		}
+		history = append(history, q)
 		if err != nil {
 			found++
 			t.Errorf("%s: %v\n(round %d; to repeat: -seed %d -first %d -rounds %d)", q.what, err, round, *seed, s.since, s.tried)
@@ -53,7 +66,7 @@ func TestExtremes(t *testing.T) {
 			t.Logf("round %d took %s: %s", round, took, q.what)
 		}
 	}
-	t.Logf("%d requests from %d commands, %d findings", sent, len(s.table), found)
+	t.Logf("%d requests from %d commands, %d findings, %d too slow only at first", sent, len(s.table), found, doubted)
 }
 
 func randomRequest(r *rand.Rand, table []syntax) request {
@@ -78,6 +91,8 @@ func randomRequest(r *rand.Rand, table []syntax) request {
 		args = strings.Fields(oneOf(r, "get string", "mget string string string", "lrange widelist 0 -1", "getex string persist"))
 		deaf := oneOf(r, 50, 500)
 		return request{fmt.Sprint(deaf, " clients that read nothing: ", shown(args)), slices.Repeat([][]string{args}, 4), deaf}
+	case n < 3:
+		return longScripts(r)
 	case n < 10 && len(args) < 5000:
 		loop := append([]string{"eval", "while true do redis.pcall(unpack(ARGV)) end", "0"}, args...)
 		return request{what: "a script that repeats " + shown(args), commands: [][]string{loop}}
@@ -89,6 +104,24 @@ func randomRequest(r *rand.Rand, table []syntax) request {
 		}
 	}
 	return request{what: shown(args), commands: [][]string{args}}
+}
+
+// longScripts sends different scripts or libraries whose compiled form is far larger than their text.
+func longScripts(r *rand.Rand) request {
+	piece, n := oneOf(r, programGrammar["code"]...), oneOf(r, 1, 1, 12)
+	piece = strings.Trim(piece, "'")
+	code, way := strings.Repeat(piece, oneOf(r, 400_000, 12_000_000)/len(piece)), r.IntN(3)
+	q := request{commands: [][]string{{"multi"}}}
+	for i := range min(n, 1+requestBytes*2/len(code)) {
+		q.commands = append(q.commands, [][]string{
+			{"script", "load", fmt.Sprint(code, " return ", i)},
+			{"eval_ro", fmt.Sprint(code, " return ", i), "0"},
+			{"function", "load", fmt.Sprintf("#!lua name=l%d\nredis.register_function('f%d', function() %s end)", i, i, code)},
+		}[way])
+	}
+	q.what = fmt.Sprint("MULTI with ", len(q.commands)-1, " long scripts of ", piece, ": ", shown(q.commands[1]))
+	q.commands = append(q.commands, []string{"exec"})
+	return q
 }
 
 func endsBlock(name string) bool { return name == "exec" || name == "discard" || name == "reset" }

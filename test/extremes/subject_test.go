@@ -120,9 +120,29 @@ func (s *subject) try(q request) (took time.Duration, err error) {
 		if peak := s.PeakRSS(); peak > memory {
 			return took, fmt.Errorf("the node took %d MB", peak>>20)
 		}
-		if took = s.busy() - before; took > most {
+		if took = s.busy() - before; took > 2*most {
 			return took, fmt.Errorf("no answer after %s of processor time", took)
 		}
+	}
+	if err == nil && took > most {
+		err = fmt.Errorf("%w: %s of processor time", errSlow, took)
+	}
+	return took, err
+}
+
+// errSlow means that the answer came, but took up to twice the time that it may.
+var errSlow = errors.New("too slow")
+
+// tryAgain repeats a slow request up to n times, each on a new node that has got the requests before it.
+func (s *subject) tryAgain(before []request, q request, n int) (took time.Duration, err error) {
+	for err = errSlow; n > 0 && errors.Is(err, errSlow); n-- {
+		s.renew(s.since)
+		for _, earlier := range before {
+			if _, err := s.try(earlier); err != nil && !errors.Is(err, errSlow) {
+				return 0, fmt.Errorf("before its repetition, %s: %w", earlier.what, err)
+			}
+		}
+		took, err = s.try(q)
 	}
 	return took, err
 }
