@@ -64,7 +64,7 @@ func redoubtDirectives() []Directive {
 		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its keys](operations.md#what-one-request-may-take); 0 follows the memory of the member that has the least."},
 		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "200000000", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Steps that one run of a script may take, of about 5 ns each. If it needs more, it ends with an error and its writes are undone. The commands of a script that runs [beside the log](guarantees.md#large-commands) count an eighth."},
+			Summary: "Steps that one run of a script may take, of about 5 ns each. If it needs more, it ends with an error and its writes are undone. The commands of a script that runs [beside the log](guarantees.md#large-commands) count less."},
 		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "128mb", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Memory that one run of a script may hold."},
 	}
