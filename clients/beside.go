@@ -26,7 +26,7 @@ func (svc *Service) synced() {
 	if runtime.GOMAXPROCS(0) == 1 {
 		runtime.Gosched() // lets the next sync begin now, and not only when this loop has nothing more to do
 	}
-	for i, l := range svc.loops {
+	for i, l := range svc.servingLoops() {
 		switch {
 		case i == 0:
 			l.release()

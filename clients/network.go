@@ -47,8 +47,17 @@ func (svc *Service) listen() error {
 	if err := n.listenTLS(); err != nil {
 		return err
 	}
+	svc.serving.Store(true)
 	n.refusing.Store(false)
 	return nil
+}
+
+// servingLoops returns the loops to a goroutine that may run beside listen, as apply does. It returns none while there can be no session.
+func (svc *Service) servingLoops() []*loop {
+	if !svc.serving.Load() {
+		return nil
+	}
+	return svc.loops
 }
 
 // open binds the TCP and unix addresses one after the other, so that an error names the address that failed.

@@ -79,10 +79,11 @@ type Service struct {
 	entries map[string]*entry
 	bySpec  map[*command.Spec]*entry
 
-	net   *network
-	loops []*loop
-	life  context.Context // ends at Close
-	end   context.CancelFunc
+	net     *network
+	loops   []*loop
+	serving atomic.Bool     // loops is complete
+	life    context.Context // ends at Close
+	end     context.CancelFunc
 
 	clients      clientList
 	clientMemory clientMemory

@@ -154,10 +154,7 @@ func (svc *Service) slotsChanged(old, t *slot.Table) {
 }
 
 func (svc *Service) eachSession(f func(*Session)) {
-	if svc.clients.len() == 0 { // the loops may not exist yet
-		return
-	}
-	for _, l := range svc.loops {
+	for _, l := range svc.servingLoops() {
 		l.post(func() {
 			for _, s := range l.sessions {
 				f(s)

@@ -13,7 +13,7 @@ import (
 // reviewSessions has each loop review its sessions. Apply calls it, so the review runs before a loop hears of any later write.
 func (svc *Service) reviewSessions(names []string) {
 	starting := svc.node.Loading.Load()
-	for _, l := range svc.loops {
+	for _, l := range svc.servingLoops() {
 		l.post(func() { l.reviewSessions(names, starting) })
 	}
 }
