@@ -14,7 +14,11 @@ import (
 
 // TestFill: a filled store has the same content as one whose keys came one by one by RESTORE, also after a start.
 func TestFill(t *testing.T) {
-	for seed := range uint64(6) {
+	seeds := uint64(6)
+	if testing.Short() { // with the race detector
+		seeds = 2
+	}
+	for seed := range seeds {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		keys := make([]rdb.Key, 200)
 		for i := range keys {

@@ -215,37 +215,43 @@ func (c *testClient) fill(policy, suffix string, bytes int64) (keys int) {
 func TestBoundOfSmallKeys(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []string{"allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"} {
-		c := startNode(t).dial(t)
-		n := c.fill(policy, " EX 10000", 40<<10)
-		if n < 10 {
-			t.Fatalf("%s: %d keys are 40 KiB", policy, n)
-		}
-		for i := range n {
-			if got := c.Say(fmt.Sprintf("SET again:%d x EX 10000", i)); got != "OK" {
-				t.Fatalf("%s: %s", policy, got)
+		t.Run(policy, func(t *testing.T) {
+			if testing.Short() && policy != "volatile-lru" {
+				t.Skip("-short: under the race detector each policy takes half a minute, and they share all code that runs side by side")
 			}
-		}
-		limit, _ := strconv.ParseInt(strings.Fields(strings.ReplaceAll(c.Say("CONFIG GET maxmemory"), `"`, ""))[3], 10, 64)
-		if used := c.bounded(); used > limit+4096 {
-			t.Errorf("%s: %d bytes after as many keys again, more than %d", policy, used, limit)
-		}
-		if evicted := c.Field("stats", "evicted_keys"); evicted == 0 {
-			t.Errorf("%s: nothing was evicted", policy)
-		}
-		if strings.HasPrefix(policy, "allkeys") {
-			continue
-		}
-		c = startNode(t).dial(t)
-		n = c.fill(policy, "", 40<<10)
-		refused := 0
-		for i := range n {
-			if c.Say(fmt.Sprintf("SET again:%d x", i)) == "(error) OOM command not allowed when used memory > 'maxmemory'." {
-				refused++
+			t.Parallel()
+			c := startNode(t).dial(t)
+			n := c.fill(policy, " EX 10000", 40<<10)
+			if n < 10 {
+				t.Fatalf("%s: %d keys are 40 KiB", policy, n)
 			}
-		}
-		if evicted := c.Field("stats", "evicted_keys"); refused == 0 || evicted > 0 {
-			t.Errorf("%s: without volatile keys %d of %d SETs were refused, %d keys evicted", policy, refused, n, evicted)
-		}
+			for i := range n {
+				if got := c.Say(fmt.Sprintf("SET again:%d x EX 10000", i)); got != "OK" {
+					t.Fatalf("%s: %s", policy, got)
+				}
+			}
+			limit, _ := strconv.ParseInt(strings.Fields(strings.ReplaceAll(c.Say("CONFIG GET maxmemory"), `"`, ""))[3], 10, 64)
+			if used := c.bounded(); used > limit+4096 {
+				t.Errorf("%s: %d bytes after as many keys again, more than %d", policy, used, limit)
+			}
+			if evicted := c.Field("stats", "evicted_keys"); evicted == 0 {
+				t.Errorf("%s: nothing was evicted", policy)
+			}
+			if strings.HasPrefix(policy, "allkeys") {
+				return
+			}
+			c = startNode(t).dial(t)
+			n = c.fill(policy, "", 40<<10)
+			refused := 0
+			for i := range n {
+				if c.Say(fmt.Sprintf("SET again:%d x", i)) == "(error) OOM command not allowed when used memory > 'maxmemory'." {
+					refused++
+				}
+			}
+			if evicted := c.Field("stats", "evicted_keys"); refused == 0 || evicted > 0 {
+				t.Errorf("%s: without volatile keys %d of %d SETs were refused, %d keys evicted", policy, refused, n, evicted)
+			}
+		})
 	}
 }
 
