@@ -45,7 +45,7 @@ func (s *Spec) BeginOn(f *keyspace.Fork, argv [][]byte) {
 const (
 	forkShare = 8
 	// stepsOfAccess is what finding a key and an element takes beyond the steps that a script pays for them in apply.
-	stepsOfAccess = 130
+	stepsOfAccess = 170
 	// stepsSpared is what the change of a counter saves in any case. It is the quickest write on a fork, and a million fit into the default limit.
 	stepsSpared = 160
 )

@@ -136,6 +136,7 @@ func (c *Call) TypeError(i int, expected string) {
 
 // Errorf raises a text with the position of the script in front, such as "user_script:1: ". It does not return.
 func (c *Call) Errorf(format string, args ...any) {
+	c.Work(workOfError) // for its text
 	for _, a := range args {
 		if text, ok := a.(string); ok {
 			c.Work(len(text) / bytesAStep)

@@ -37,6 +37,7 @@ const (
 	hopsNear      = 3
 
 	// A long string takes new pages from the system, and does not fit into the processor's cache.
+	bytesPooled  = 32 << 10 // Go makes shorter ones much more quickly
 	bytesCached  = 256 << 10
 	freshPerStep = 5 // bytes beyond those
 	scannedTimes = 4 // the parts of a table count so many times, since the collector reads them
@@ -80,8 +81,8 @@ func (s *State) Take(bytes int) {
 
 // fresh charges for the memory of a string or buffer that is about to be made.
 func (s *State) fresh(bytes int) {
-	if bytes > bytesCached {
-		s.Work((bytes - bytesCached) / freshPerStep)
+	if bytes > bytesPooled {
+		s.Work((min(bytes, bytesCached)-bytesPooled)/bytesPerStep + max(bytes-bytesCached, 0)/freshPerStep)
 	}
 }
 
