@@ -145,6 +145,7 @@ func eachPlace(c *ReadCall, absent resp.Value, show func(geo.Point) resp.Value) 
 	if err != nil {
 		return resp.None, err
 	}
+	c.View.Computes(c.Len() - 2)
 	return c.arrayOf(c.Len()-2, func(i int) resp.Value {
 		if ok {
 			if p, there := place(z, c.At(2+i)); there {

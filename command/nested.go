@@ -111,6 +111,9 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	}
 	if n.fork != nil {
 		spec.BeginOn(n.fork, argv)
+		if spec.Group == streamGroup {
+			n.work += stepsOfStream
+		}
 	}
 	if !spec.ReadsOnly(argv) {
 		return n.change(spec, argv, p)

@@ -77,6 +77,7 @@ func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.Members, ok bool, err
 		sets = append(sets, s)
 		total += s.Len()
 	}
+	c.View.Combines(len(keys)) // after the sets have added to the budget
 	return sets, !c.View.TooLong(total), nil
 }
 
@@ -98,6 +99,7 @@ func storeSets(c *WriteCall, how keyspace.Combine, event string) (resp.Value, er
 		}
 		sets = append(sets, s.Members())
 	}
+	c.Tx.Combines(len(sets))
 	names := keyspace.CombineNames(how, sets)
 	c.Tx.StoreSet(c.At(1), names, event)
 	return resp.Int(int64(len(names))), nil

@@ -81,6 +81,7 @@ func xPending(c *ReadCall) (resp.Value, error) {
 				passed = -1
 			}
 			if (consumer == nil || string(p.Consumer) == string(consumer)) && fits {
+				c.View.Replies(5)
 				list.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), resp.Int(passed), resp.Int(int64(p.Deliveries)))
 			}
 			return int64(list.n) < count

@@ -127,6 +127,7 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 		}
 		next = v.scan(next, min(count, pauseEvery), func(it mvcc.Item) {
 			v.Walked(1)
+			v.Replies(3) // the order of hashes passes all over the memory, and the key is copied
 			if (pattern == nil || v.Matches(pattern, it.Key)) && v.live(&it) {
 				it.Key = v.stay(it.Key)
 				fn(it)

@@ -85,6 +85,15 @@ func (v *View) Matches(pattern, name []byte) bool {
 	return glob.MatchCounted(pattern, name, func(tried int) { v.work.more(tried * stepsOfTry) })
 }
 
+// stepsOfSource is for each key of a combination, which is opened, ordered by its size and compared with the others.
+const stepsOfSource = 150
+
+// Combines counts the n keys of a combination.
+func (v *View) Combines(n int) { v.work.more(n * stepsOfSource) }
+
+// Combines is View.Combines.
+func (tx *Tx) Combines(n int) { tx.work.more(n * stepsOfSource) }
+
 // Computes counts n elements for which a place or a distance is computed.
 func (v *View) Computes(n int) { v.work.more(n * stepsOfSort) }
 
@@ -95,8 +104,11 @@ func (v *View) loads(bytes int) {
 	}
 }
 
-// stepsOfDigit is for each digit of a number with a fraction that is read or written exactly.
-const stepsOfDigit = 20
+// Steps for a number with a fraction that is read or written exactly.
+const (
+	stepsOfNumber = 200
+	stepsOfDigit  = 20
+)
 
 // Numbers counts texts that may be such numbers. One with a long exponent stands for thousands of digits.
 func (tx *Tx) Numbers(texts ...[]byte) {
@@ -105,7 +117,7 @@ func (tx *Tx) Numbers(texts ...[]byte) {
 		if e := bytes.IndexAny(b[:digits], "eEpP"); e > 0 && b[0] <= '9' && len(b)-e > len("e-99") {
 			digits = floatBytesMax
 		}
-		tx.work.more(stepsOfSort + digits*stepsOfDigit)
+		tx.work.more(stepsOfNumber + digits*stepsOfDigit)
 	}
 }
 

@@ -22,6 +22,7 @@ type ZSource struct {
 
 // ZSource returns the source at key, with weight 1; ErrWrongType if it is neither a sorted set nor a set. It is valid as long as the view.
 func (v *View) ZSource(key []byte) (ZSource, error) {
+	v.Combines(1)
 	it, ok := v.Lookup(key)
 	if !ok {
 		return ZSource{Weight: 1, v: v}, nil
@@ -64,6 +65,7 @@ func (s *ZSource) find(e *mvcc.Element) (float64, bool) {
 		return 0, false
 	}
 	s.v.work.lookUp(1)
+	s.v.work.more(stepsOfLookup) // for the score
 	s.v.work.name(e.Name)
 	found, ok := s.c.Find(e.Major, e.Name)
 	if !ok {

@@ -10,6 +10,7 @@ func (s *jsonSettings) encode(c *lua.Call) {
 	if c.Len() != 1 {
 		c.ArgError(1, "expected 1 argument")
 	}
+	c.Work(workOfTable)
 	w := jsonWriter{Buffer: c.NewBuffer(), settings: s, onStack: 1}
 	w.value(c.Arg(1), 0)
 	c.Return(w.Value())

@@ -130,6 +130,9 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 		e.roomForReply(c, reply)
 	}
 	e.reply = reply.Append(e.reply[:0], e.proto) // copied before anything is charged, since that may pause the script and invalidate the reply
+	if reply.IsError() && e.strict {             // it may repeat a long argument, and is copied for the statistics
+		work += len(e.reply) / bytesPerStep
+	}
 	if reply.IsError() && raises {
 		c.Charge(work)
 		raise(c, string(e.reply[1:len(e.reply)-2]))

@@ -66,6 +66,8 @@ func TestRepeatedWorkIsRefused(t *testing.T) {
 		"PFMERGE p" + strings.Repeat(" none", 100),
 		"HGETEX h EX 100 FIELDS 100" + strings.Repeat(" f", 100),
 		"SORT l BY " + strings.Repeat("x", 10_000) + "* STORE d",
+		"SUNIONSTORE d" + numbered(100, "none%d"),
+		"ZUNIONSTORE d 100" + numbered(100, "none%d"),
 		"GETDEL long",
 	} {
 		if got := r.do(line); got != tooSlow {

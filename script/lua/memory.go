@@ -3,6 +3,7 @@ package lua
 const (
 	roomMin     = 16 << 20 // bytes that a run makes before values in use are first counted
 	stepsSeen   = 2        // charged for each value that a count meets
+	workOfSeen  = 6        // by the strict rules in addition, since Go's collector passes them about as often
 	excessShare = 4        // by the strict rules, values in use pass the limit by at most this part of it before they are counted
 	shared      = 255      // the era of constants: they are not counted, and nobody may write to them
 )
@@ -31,6 +32,7 @@ func (s *State) count(request int64) {
 	}
 	w.run()
 	s.Charge(w.seen * stepsSeen)
+	s.Work(w.seen * workOfSeen)
 	if w.bytes+request > s.limits.Bytes {
 		s.stop(Bytes)
 	}
