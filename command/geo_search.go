@@ -98,6 +98,9 @@ func (q *geoQuery) places() []keyspace.Location {
 	if q.count > 0 && q.count < int64(len(list)) {
 		list = list[:q.count]
 	}
+	if q.withPoint {
+		q.view.Computes(2 * len(list)) // each coordinate has 17 decimals
+	}
 	return list
 }
 
