@@ -34,6 +34,9 @@ var laterDifferences = []difference{
 			return named(args, "XSETID") || hasScores(args) && slices.ContainsFunc(args, oddNumber.MatchString) ||
 				named(args, "LSET", "LINDEX", "LPOS", "LREM") && has(args, "-9223372036854775808", "9223372036854775807")
 		}},
+	{of: later, row: "the key flags of SINTERSTORE", why: "they are not compared", covers: func(args []string, _, _ wire.Reply) bool {
+		return named(args, "COMMAND") && has(args, "GETKEYSANDFLAGS") && has(args, "SINTERSTORE")
+	}},
 	{of: later, row: "a cursor behind a space", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
 		return got.Text == "ERR invalid cursor" && has(args, " 1")
 	}},

@@ -3,6 +3,7 @@ package differential
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -233,7 +234,14 @@ func (p *pair) exchange(c call) (want, got wire.Reply, wrong string, err error) 
 	}
 	var replies [2]wire.Reply
 	for i, s := range p.sides {
-		if replies[i], err = s.do([]string{"RESTORE", c.args[1], "0", dumps[1-i][0].Text, "REPLACE"}); err != nil {
+		deadline := wire.Reply{}
+		if replies[0].Err() != nil { // the other server has refused the dump, so its key keeps its deadline
+			if deadline, err = s.do([]string{"PEXPIRETIME", c.args[1]}); err != nil {
+				return want, got, "", err
+			}
+		}
+		restore := []string{"RESTORE", c.args[1], strconv.FormatInt(max(deadline.Int, 0), 10), dumps[1-i][0].Text, "REPLACE", "ABSTTL"}
+		if replies[i], err = s.do(restore); err != nil {
 			return want, got, "", err
 		}
 	}
