@@ -88,7 +88,7 @@ func (c *row) onAll() bool {
 	case "flushall", "compact", "sync", "psync", "backup", "monitor":
 		return true
 	}
-	return false
+	return c.name == "raft|pages"
 }
 
 // JudgeIn is Judge for a command that runs in a database.

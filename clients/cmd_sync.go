@@ -40,6 +40,7 @@ type replicaSays struct {
 	eof         bool // it can read a file whose length is not sent first
 }
 
+// noStream also tells a node that is to follow this one what it has found: see redisrepl.ErrRedoubt.
 const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and redis-cli --rdb gets a copy of the data"
 
 // PSYNC is refused with the code NOMASTERLINK: a replica of Redis then logs the text and tries again after a second. After any other code it

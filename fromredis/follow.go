@@ -22,7 +22,7 @@ import (
 // of the server, REPLICAOF NO ONE ends it. Only the leader of the group has a link to the server. It proposes each command together with its place in the
 // replication stream. So a new leader can continue at the place that the state has reached: see sm/follow.go.
 //
-// This file decides which member follows, and when. link.go handles a single connection.
+// This file decides which member follows, and when. link.go handles a single connection, and group.go one to another group of Redoubt.
 
 const (
 	followRetry  = time.Second     // between two attempts to connect
@@ -38,13 +38,16 @@ const (
 type follower struct {
 	// Only the goroutine that calls Turn uses these fields.
 	seen   sm.Followed // the result of machine.Followed at the last call of Turn
+	heard  uint64      // and that of machine.Heard
 	told   bool        // whether the directive replicaof has been dealt with: it has taken effect, or the log says why not
 	cancel context.CancelFunc
+
+	others otherMembers // only keepFollowing uses it
 
 	running atomic.Bool
 	gaveUp  atomic.Uint64          // the run that stopped at a command that cannot be applied here; a retry would fail at the same command
 	first   atomic.Pointer[string] // the server of replicaof that a new group is to follow; nil as soon as the state machine follows it
-	movedAt atomic.Int64           // when Turn last saw the group's place change, in monotonic nanoseconds
+	movedAt atomic.Int64           // when Turn last saw news from the server, in monotonic nanoseconds
 	link    atomic.Pointer[followLink]
 	fault   atomic.Pointer[string] // the last error of the link; nil after a successful connection
 }
@@ -57,8 +60,8 @@ func (n *Intake) Follows() bool { return n.machine.Follows() || n.first.Load() !
 func (n *Intake) Turn(leads bool, run func(func()), ended <-chan struct{}) {
 	now := n.machine.Followed()
 	n.seen.Run = now.Run // each attempt to connect is a new run, and no progress
-	if now != n.seen {
-		n.seen = now
+	if heard := n.machine.Heard(); now != n.seen || heard != n.heard {
+		n.seen, n.heard = now, heard
 		n.movedAt.Store(n.Clock.Mono())
 	}
 	n.considerConf(&now, leads)
@@ -242,7 +245,7 @@ func (f *State) Place() int64 {
 	return int64(f.Offset)
 }
 
-// Quiet returns the time since the group's place last changed.
+// Quiet returns the time since the log last had news from the server.
 func (n *Intake) Quiet() time.Duration { return time.Duration(n.Clock.Mono() - n.movedAt.Load()) }
 
 // GaveUp reports whether this node has stopped the given run at a command that cannot be applied here.

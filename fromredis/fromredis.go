@@ -1,6 +1,6 @@
 // Package fromredis copies the data of a redis-server into a group. A new node can import the server's files when it starts. A running group can also follow a
-// running redis-server as its replica, while the users move their clients to the group. Commands from both sources go through the log. The package does not
-// deal with clients.
+// running redis-server as its replica, while the users move their clients to the group. Commands from both sources go through the log. In the same way
+// a group can follow another group of Redoubt; both ends of that are here. The package does not deal with clients.
 package fromredis
 
 import (
@@ -26,6 +26,8 @@ type Options struct {
 	Clock  *members.Clock
 	Table  *command.Table // finds the commands that imported data may contain
 	Memory int64          // bytes that the node may use; 0 if that is not known
+	Writer *commit.Writer
+	Group  func() (id uint64, addresses []string) // of this node's group, and of its members for clients
 	// Submit proposes a command for the database db. origin is the name under which its changes are recorded. done must not block.
 	Submit func(origin string, db uint32, args [][]byte, done commit.Decided)
 	// Propose adds a request to the next batch. appendTo appends the request, which has about size bytes, to the batch. done must not block.
@@ -38,6 +40,7 @@ type Intake struct {
 	machine *sm.Machine // nil until Join
 	files   files
 	follower
+	pages pageSource
 }
 
 // New returns an Intake. It does nothing until its methods are called.

@@ -25,7 +25,7 @@ var errOvertaken = errors.New("another leader follows, or a request was lost")
 type followLink struct {
 	underWay
 	node   *Intake
-	link   *redisrepl.Link
+	link   *redisrepl.Link // nil if the server is a node of Redoubt: see group.go
 	end    context.CancelFunc
 	run    uint64
 	place  uint64        // where the last proposed request ends: an offset in the stream, or, during a copy, the number of requests
@@ -50,26 +50,39 @@ func (n *Intake) follow(ctx context.Context, tried *attempt) (run uint64, err er
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	link, err := redisrepl.Dial(ctx, source)
-	if err != nil {
-		return run, err
-	}
-	l := &followLink{node: n, link: link, end: end, run: run, place: at.Offset, asked: make(chan struct{}, 1)}
+	l := &followLink{node: n, end: end, run: run, place: at.Offset, asked: make(chan struct{}, 1)}
 	l.begin()
-	err = l.synchronize(ctx, &at, func() {
+	switch l.link, err = redisrepl.Dial(ctx, source); {
+	case err == nil:
+		err = l.followRedis(ctx, &at, tried)
+	case errors.Is(err, redisrepl.ErrRedoubt):
+		err = l.followGroup(ctx, source, &at, tried)
+	default:
+		err = l.followOtherMember(ctx, source, &at, tried, err)
+	}
+	if cause := l.wait(); cause != nil { // a failed request has closed the link, so err is only a consequence
+		err = cause
+	}
+	return run, err
+}
+
+func (l *followLink) followRedis(ctx context.Context, at *sm.Followed, tried *attempt) error {
+	err := l.synchronize(ctx, at, func() {
 		tried.copied = l.copies.Load()
-		n.link.Store(l)
-		n.fault.Store(nil)
+		l.connected()
 	})
 	if err == nil {
 		began := time.Now()
 		err = l.stream()
 		tried.steady = !tried.copied || time.Since(began) >= steadyLink
 	}
-	if cause := l.wait(); cause != nil { // a failed request has closed the link, so err is only a consequence
-		err = cause
-	}
-	return run, err
+	return err
+}
+
+// connected shows the link as up.
+func (l *followLink) connected() {
+	l.node.link.Store(l)
+	l.node.fault.Store(nil)
 }
 
 // synchronize continues the stream at the group's place. If the server can no longer do that, synchronize copies all data first. It calls connected as soon as

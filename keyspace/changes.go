@@ -30,6 +30,8 @@ const (
 	opDel    = "del"   // a key was deleted
 	opFlush  = "flush" // all keys of a database were deleted
 	opSwap   = "swap"  // two databases were exchanged
+	opCome   = "come"  // the shard has taken slots, with their keys in all databases
+	opGone   = "gone"  // another shard has taken slots of this one
 )
 
 // Change is one change of the log. It is valid until the function that received it returns.
@@ -52,6 +54,9 @@ type ChangeField struct {
 // Swaps reports whether the change exchanged two databases.
 func (c *Change) Swaps() bool { return c.Op == opSwap }
 
+// Everywhere reports whether the change concerns all databases.
+func (c *Change) Everywhere() bool { return c.Op == opCome || c.Op == opGone }
+
 func (c *Change) tell(name string, value []byte) {
 	c.Fields = append(c.Fields, ChangeField{name, value})
 }
@@ -70,7 +75,7 @@ type ChangeReader struct {
 
 // Read is mvcc.ChangeReader.Read, in words. It takes the store's read lock only for moments.
 func (r *ChangeReader) Read(s *Space, after mvcc.Revision, n, size int, fn func(*Change) error) (to uint64, err error) {
-	r.log.Store, r.log.Old, r.log.Keys, r.log.Look = s.Store, r.Old, r.Keys, shapeNames
+	r.log.Store, r.log.Old, r.log.Keys, r.log.Look, r.log.Notes = s.Store, r.Old, r.Keys, shapeNames, true
 	return r.readOwn(s, after, n, size, func(l *mvcc.Logged) error {
 		r.put(l)
 		return fn(&r.change)
@@ -92,6 +97,11 @@ func shapeNames(e *mvcc.Element, side mvcc.Tree) []byte {
 func (r *ChangeReader) put(l *mvcc.Logged) {
 	c := &r.change
 	*c = Change{Rev: l.Rev, Database: l.Database, Key: l.Key, Fields: c.Fields[:0]}
+	if l.Note {
+		c.Op, c.Key = string(l.Key), nil
+		c.tell("slots", l.Value)
+		return
+	}
 	if l.Had && r.Old {
 		c.Old = l.Was
 	}

@@ -57,6 +57,9 @@ const (
 	// SemanticsOfLongStrings has drafts of strings, and writes a long string again less often: see mvcc.Tx.PatchLong.
 	SemanticsOfLongStrings
 
+	// SemanticsOfCopies lets a group follow another group, and has the log of changes say when slots come and go.
+	SemanticsOfCopies
+
 	semanticsEnd
 )
 

@@ -52,16 +52,32 @@ func (v *View) ownLen() (n int) {
 	return n
 }
 
-// Take repeats changes of keys that another shard has sent: see mvcc.Tx.Take. After an error nothing has changed.
+// Take repeats changes that another group has sent, of the keys of some slots, or of all keys if slots is nil: see mvcc.Tx.Take. After an error
+// nothing has changed.
 func (tx *Tx) Take(piece []byte, slots *slot.Set) error {
-	mark := tx.Mark()
-	err := tx.mv.Take(piece, mvcc.Choice{Databases: tx.Databases(), Wanted: slots.HasKey})
+	mark, keys := tx.Mark(), mvcc.Choice{Databases: tx.Databases()}
+	if slots != nil {
+		keys.Wanted = slots.HasKey
+	}
+	err := tx.mv.Take(piece, keys)
+	tx.Select(tx.db) // which may have been flushed
 	if errors.Is(err, mvcc.ErrOrder) {
 		tx.Rollback(mark)
 	} else if err != nil {
 		panic(&DiskError{err})
 	}
 	return err
+}
+
+// NoteSlots tells followers of the log of changes which slots the shard has got and lost. It reports whether there were any.
+func (tx *Tx) NoteSlots(had, has slot.Set) bool {
+	if gone := had.Without(has); !gone.Empty() {
+		tx.mv.Note(opGone, []byte(gone.String()))
+	}
+	if come := has.Without(had); !come.Empty() {
+		tx.mv.Note(opCome, []byte(come.String()))
+	}
+	return had != has
 }
 
 // Pass passes over the revisions up to main: see mvcc.Tx.Pass.
@@ -143,7 +159,7 @@ func (tx *Tx) UseCommon(c *Common) error {
 }
 
 // readOwn is mvcc.ChangeReader.Read without the changes that move keys between shards. A follower of all shards would take those for new writes
-// and for deletions. As there, no call of fn means that the log is at its end.
+// and for deletions. Only the notes of NoteSlots stay. As there, no call of fn means that the log is at its end.
 func (r *ChangeReader) readOwn(s *Space, after mvcc.Revision, n, size int, fn func(*mvcc.Logged) error) (to uint64, err error) {
 	if !s.wasShard.Load() {
 		return r.log.Read(after, n, size, fn)
@@ -157,7 +173,7 @@ func (r *ChangeReader) readOwn(s *Space, after mvcc.Revision, n, size int, fn fu
 				main, moves = l.Rev.Main, origins.At(l.Rev.Main).Client == OriginMove
 				s.Store.RUnlock()
 			}
-			if skipped = moves; moves {
+			if skipped = moves && !l.Note; skipped {
 				return nil
 			}
 			shown = true

@@ -47,6 +47,8 @@ type Logged struct {
 	Last    bool    // or, if Last is set, all behind it
 	Names   []byte  // for an element of a stream: the result of ChangeReader.Look
 
+	Note bool // it is no change, but a note: see Tx.Note. Key is its name, and Value its text
+
 	Had bool   // the key, or the element, existed before
 	Was []byte // its previous value, if it was a string or an element and ChangeReader.Old is set
 
@@ -61,6 +63,7 @@ type ChangeReader struct {
 	Store *Store
 	Old   bool // fill in Logged.Was
 	Keys  bool // leave out the values of strings
+	Notes bool // pass notes on too
 
 	// Look returns what a reader needs to understand an element that was put into a stream. It finds that in the stream's side (see
 	// side.go). It runs with the store's lock held for reading, and its result must stay valid without the lock.
@@ -137,7 +140,7 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error)
 		added, err := c.add(rev, after, b)
 		if added {
 			seen, used = seen+1, used+len(b)
-			if r := &c.prior; c.copies != nil && r.flags&flagFarRow == 0 && c.copies.Wanted(r.key) {
+			if r := &c.prior; c.copies != nil && r.flags&flagFarRow == 0 && c.copies.wants(r.key) {
 				used += r.length // a page holds all of its values at once
 			}
 		}
@@ -304,7 +307,7 @@ func (c *ChangeReader) hand(db pebble.Reader, fn func(*Logged) error) error {
 	}
 	for i := range c.rows {
 		l := &c.rows[i]
-		if l.Database == DraftDatabase {
+		if l.Database == DraftDatabase && !(c.Notes && l.readNote()) {
 			continue
 		}
 		if err := c.load(db, l); err != nil {
@@ -411,7 +414,7 @@ func (x *index) databaseOf(ks Keyspace, at Revision) uint32 {
 
 // load reads the value that a change gave to a string, and the previous value if it is wanted.
 func (c *ChangeReader) load(db pebble.Reader, l *Logged) (err error) {
-	if c.Keys || c.copies != nil && !c.copies.Wanted(l.Key) {
+	if c.Keys && !l.Note || c.copies != nil && !c.copies.wants(l.Key) {
 		return nil
 	}
 	r := &l.now

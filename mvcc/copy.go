@@ -25,16 +25,23 @@ const (
 	stepChanges = 500       // that one step reads
 )
 
-// ErrRecopy means that a change cannot be written as orders, such as the flush of a database. The copy has to begin again.
-var ErrRecopy = errors.New("a change cannot be copied key by key")
+// Errors of Copy.
+var (
+	// ErrRecopy means that a change cannot be written as orders for some of the keys, such as the flush of a database. The copy has to begin again.
+	ErrRecopy = errors.New("a change cannot be copied key by key")
+	// ErrLeased means that a key has a shared lease. Orders do not carry those.
+	ErrLeased = errors.New("a key has a lease, and leases are not copied")
+)
 
 // Choice says which keys are copied.
 type Choice struct {
-	Databases uint32 // those below this number
-	Wanted    func(key []byte) bool
+	Databases uint32                // those below this number
+	Wanted    func(key []byte) bool // nil: all keys. Only then can whole databases be flushed and exchanged
 }
 
-func (c Choice) has(db uint64, key []byte) bool { return db < uint64(c.Databases) && c.Wanted(key) }
+func (c Choice) wants(key []byte) bool { return c.Wanted == nil || c.Wanted(key) }
+
+func (c Choice) has(db uint64, key []byte) bool { return db < uint64(c.Databases) && c.wants(key) }
 
 // Place is how far a copy has come. A new copy sets only Revision.
 type Place struct {
@@ -54,6 +61,7 @@ type Page struct {
 	Newest bool // no changes were left to read
 
 	orders, inPiece, bytes int
+	leased                 bool
 }
 
 func (p *Page) add(o order) {
@@ -64,6 +72,7 @@ func (p *Page) add(o order) {
 	before := len(*last)
 	*last = o.append(*last)
 	p.orders, p.inPiece, p.bytes = p.orders+1, p.inPiece+1, p.bytes+len(*last)-before
+	p.leased = p.leased || o.attr.Lease != 0
 }
 
 // addString adds an order with a value of any length.
@@ -79,7 +88,7 @@ func (p *Page) addString(o order, value []byte) {
 func (p *Page) full() bool { return p.orders >= pieceOrders || p.bytes >= pieceBytes }
 
 // Copy returns the page that begins at a place. It takes the store's read lock for moments. After ErrFuture it may be called again; after
-// ErrCompacted and ErrRecopy the copy cannot go on.
+// any other error the copy cannot go on.
 func (s *Store) Copy(from Place, keys Choice) (p Page, err error) {
 	p.Next = from
 	changes := ChangeReader{Store: s, copies: &keys}
@@ -91,6 +100,9 @@ func (s *Store) Copy(from Place, keys Choice) (p Page, err error) {
 		}
 		p.Next.Revision, err = changes.Read(Revision{p.Next.Revision, math.MaxUint32}, stepChanges, pieceBytes, func(l *Logged) error { return p.addChange(l, keys) })
 		p.Newest = p.Next.Revision >= newest
+	}
+	if err == nil && p.leased {
+		err = ErrLeased
 	}
 	return p, err
 }
@@ -104,7 +116,7 @@ func (s *Store) copyKeys(p *Page, keys Choice) error {
 	}
 	left := stepOrders
 	room := func() bool { left--; return err == nil && left >= 0 && !p.full() }
-	v.Step(&p.Next.Walk, keys.Databases, keys.Wanted, func(it *Item) (whole bool) {
+	v.Step(&p.Next.Walk, keys.Databases, keys.wants, func(it *Item) (whole bool) {
 		if !room() {
 			return false
 		}
@@ -154,6 +166,9 @@ func (s *Store) copyElements(p *Page, o order, k *collection, room func() bool) 
 
 func (p *Page) addChange(l *Logged, keys Choice) error {
 	chosen := keys.has(uint64(l.Database), l.Key)
+	if l.Kind == ChangeBind && keys.Wanted == nil {
+		return p.addBind(l, keys)
+	}
 	if l.Kind == ChangeBind || l.fromSpace != 0 && chosen != keys.has(uint64(l.FromDatabase), l.From) {
 		return ErrRecopy
 	}
@@ -178,6 +193,18 @@ func (p *Page) addChange(l *Logged, keys Choice) error {
 		return nil
 	}
 	p.add(o)
+	return nil
+}
+
+func (p *Page) addBind(l *Logged, keys Choice) error {
+	switch {
+	case !keys.has(uint64(max(l.Database, l.FromDatabase)), nil):
+		return ErrRecopy
+	case l.Dropped:
+		p.add(order{kind: orderFlush, db: l.Database})
+	default:
+		p.add(order{kind: orderSwap, db: l.Database, number: uint64(l.FromDatabase)})
+	}
 	return nil
 }
 

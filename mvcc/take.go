@@ -26,6 +26,8 @@ const (
 	orderNoSide              // as orderRemove, for the side of a stream
 	orderCutFirst            // all elements up to this place are removed
 	orderCutLast             // all elements from this place on are removed
+	orderFlush               // the database is emptied
+	orderSwap                // it is exchanged with the database number
 )
 
 type order struct {
@@ -63,8 +65,15 @@ func (tx *Tx) Take(piece []byte, keys Choice) error {
 		if o.decode(&d); d.bad || !keys.has(uint64(o.db), o.key) || o.kind == orderRename && !keys.has(o.number, o.name) {
 			return ErrOrder
 		}
-		if err := tx.takeKey(&o); err != nil {
-			return err
+		switch {
+		case o.kind == orderFlush && keys.Wanted == nil:
+			tx.Flush(o.db)
+		case o.kind == orderSwap && keys.Wanted == nil && keys.has(o.number, nil):
+			tx.Swap(o.db, uint32(o.number))
+		default:
+			if err := tx.takeKey(&o); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

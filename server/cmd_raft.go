@@ -39,6 +39,7 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.", command.Exactly(5), 0, srv.raftHash),
 		one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them.", command.AtLeast(3), command.NoMulti, srv.raftShard),
 		one("SHARD-CALL", "verb question", "Answers a node of another shard.", command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall),
+		one("PAGES", "question", "Sends keys and changes to a group that follows this one.", command.Exactly(3), command.NoMulti|command.SkipSlowlog, srv.raftPages),
 		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5), 0, srv.raftAlarm),
 		declare.Help[*clients.Session]("redoubt", "RAFT", acl.Slow,
 			"INFO", "    Return what this node knows of itself and of the leader.",

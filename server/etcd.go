@@ -55,13 +55,18 @@ func (srv *Server) tellEtcd() {
 	}
 }
 
-// heldHere returns the revision up to which compaction may go without a loss for this node's clients of either kind. ok is false if none sets a limit.
+// heldHere returns the revision up to which compaction may go without a loss for this node's clients of either kind, and for groups that
+// follow it. ok is false if none sets a limit.
 func (srv *Server) heldHere(compacted uint64) (rev uint64, ok bool) {
-	rev, ok = srv.clients.Changes().Held(compacted)
-	if s := srv.etcd.Load(); s != nil {
-		if held, some := s.Held(compacted); some && (!ok || held < rev) {
-			return held, true
+	hold := func(held uint64, some bool) {
+		if some && (!ok || held < rev) {
+			rev, ok = held, true
 		}
+	}
+	hold(srv.clients.Changes().Held(compacted))
+	hold(srv.intake.Held(compacted))
+	if s := srv.etcd.Load(); s != nil {
+		hold(s.Held(compacted))
 	}
 	return rev, ok
 }
@@ -69,7 +74,7 @@ func (srv *Server) heldHere(compacted uint64) (rev uint64, ok bool) {
 // toldHeld returns the result of heldHere as it is sent to other members: see watch.Log.Told.
 func (srv *Server) toldHeld() uint64 {
 	changes := srv.clients.Changes()
-	if srv.etcd.Load() == nil {
+	if _, followed := srv.intake.Held(0); !followed && srv.etcd.Load() == nil {
 		return changes.Told()
 	}
 	_, compacted := changes.Revisions()

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"context"
+	"bytes"
 	"errors"
 	"net"
 	"strconv"
@@ -12,21 +12,32 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// REPLICAOF makes the group follow a Redis server: see fromredis. This file has the commands, replies and INFO fields that clients see.
+// REPLICAOF makes the group follow a Redis server or another group: see fromredis. This file has the commands, replies and INFO fields that clients see.
 
 func (srv *Server) newIntake() *fromredis.Intake {
 	return fromredis.New(fromredis.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.clients.Table(), Memory: srv.memory,
-		Submit: srv.writer.SubmitFor,
+		Writer: srv.writer, Submit: srv.writer.SubmitFor,
+		Group: func() (id uint64, addresses []string) {
+			for _, m := range srv.machine.Members() {
+				addresses = append(addresses, m.Client)
+			}
+			return srv.replica.Cluster(), addresses
+		},
 		Propose: func(size int, appendTo func([]byte) []byte, done commit.Decided) {
 			srv.writer.SubmitEncoded("", size, appendTo, done)
 		},
 	})
+}
+
+// raftPages runs RAFT PAGES.
+func (srv *Server) raftPages(s *clients.Session, args [][]byte) resp.Value {
+	question := bytes.Clone(args[2])
+	return s.Later(func() resp.Value { return srv.intake.Pages(question) })
 }
 
 // followFresh is the time after which a copy that has not grown counts as stopped.
@@ -83,12 +94,11 @@ func internalReply(err error) resp.Value {
 // promote ends following, and makes this node the leader.
 func (srv *Server) promote(s *clients.Session) resp.Value {
 	now := srv.machine.Followed()
-	lead := func(ctx context.Context) error { return srv.replica.Transfer(ctx, srv.replica.ID()) }
 	switch {
 	case !now.Active() && srv.leads():
 		return resp.OK()
 	case !now.Active():
-		return srv.changing(s, lead)
+		return s.Later(func() resp.Value { return changed(srv.makeLeader(srv.replica.ID())) })
 	case now.Phase == sm.FollowCopying && srv.intake.Quiet() < followFresh:
 		return resp.Error("LOADING Redoubt is copying the data of " + now.Source + ", and has only a part of them; see master_sync_in_progress in INFO replication")
 	}
@@ -101,9 +111,7 @@ func (srv *Server) promote(s *clients.Session) resp.Value {
 		if srv.leads() {
 			return resp.OK()
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
-		defer cancel()
-		return changed(lead(ctx))
+		return changed(srv.makeLeader(srv.replica.ID()))
 	})
 }
 

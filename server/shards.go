@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"errors"
 
 	"github.com/redoubt-db/redoubt/clients"
@@ -17,7 +18,7 @@ import (
 func (srv *Server) newShards() *shards.Cluster {
 	return shards.New(shards.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer,
-		Group: srv.ownShard, Leads: srv.leads, Spend: srv.disk.Spend, Follow: srv.followMaster,
+		Group: srv.ownShard, Leads: srv.leads, Spend: srv.disk.Spend, Follow: srv.followMaster, Lead: srv.makeLeader,
 		Paused: func() bool { return srv.clients.Paused() },
 		Key:    func() string { return srv.users.ShardsKey() },
 	})
@@ -62,6 +63,13 @@ func (srv *Server) submitDirectives(pairs [][2]string, done commit.Decided) {
 		}
 		done(reply, err != nil)
 	})
+}
+
+// makeLeader returns when a member leads the group.
+func (srv *Server) makeLeader(node uint64) error {
+	ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
+	defer cancel()
+	return srv.replica.Transfer(ctx, node)
 }
 
 // followMaster is REPLICAOF for RAFT SHARD FOLLOW. An empty address stands for NO ONE.

@@ -62,7 +62,7 @@ func (srv *Server) ownShard() shards.Group {
 	leader := srv.replica.Leader()
 	var master, voters, learners, silent []shards.Node
 	for _, m := range srv.group.Members() { // sorted by id
-		n := shards.Node{ID: m.Node, Self: m.Node == srv.replica.ID(), Applied: srv.replica.Applied()}
+		n := shards.Node{ID: m.Node, Self: m.Node == srv.replica.ID(), Votes: m.Role == replica.Voter, Applied: srv.replica.Applied()}
 		n.Host, n.Port = splitAddress(m.Client)
 		n.Plain = srv.clientPort(m.Node, n.Port, false)
 		_, n.Bus = splitAddress(m.Raft)
@@ -77,7 +77,7 @@ func (srv *Server) ownShard() shards.Group {
 		switch {
 		case leads:
 			master = append(master, n)
-		case n.Up && m.Role == replica.Voter:
+		case n.Up && n.Votes:
 			voters = append(voters, n)
 		case n.Up:
 			learners = append(learners, n)

@@ -83,6 +83,8 @@ func (c *Cluster) serve(verb string, q *question, a *answer) (err error) {
 		_, err = c.submit(0, append([][]byte{[]byte(sm.RelayedCommand)}, q.Args...)...)
 	case "OPERATE":
 		err = c.operate(q.Args)
+	case "LEAD":
+		err = c.o.Lead(q.Node)
 	case "FOLLOW":
 		err = c.o.Follow(string(q.Data))
 	default:

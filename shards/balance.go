@@ -62,11 +62,12 @@ func plan(list []holding, sizes []Size, even bool) {
 	}
 }
 
-// balance replaces the moves that are under way by those that give all shards equally many bytes.
+// balance replaces the moves that are under way by those that give all shards equally many bytes. Before that it spreads their leaders.
 func (c *Cluster) balance(t *slot.Table) error {
 	if err := c.changeAll(t, slot.Change{Op: slot.Stop}, 0); err != nil {
 		return err
 	}
+	c.spreadLeaders(t)
 	list, err := c.holdings(t)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@
 //	map.go                   what this node has heard of the others
 //	fetch.go, give.go        the two ends of a move
 //	common.go, relay.go      users, functions, directives and messages, which all shards have
-//	operate.go               RAFT SHARD, with balance.go, follow.go and rejoin.go
+//	operate.go               RAFT SHARD, with balance.go, leaders.go, follow.go and rejoin.go
 //	forward.go               commands of clients that know nothing of slots
 //
 // # Goroutines
@@ -51,6 +51,7 @@ type Options struct {
 	Spend  func(bytes int)            // is told how many bytes a move is about to add to the log
 	Key    func() string              // the password of keyspace.ShardsUser
 	Follow func(address string) error // has the group follow a server of Redis; "" ends that
+	Lead   func(node uint64) error    // makes a member of the group its leader
 }
 
 // Cluster is one node's part in a cluster of shards. Any goroutine may use it after Join.

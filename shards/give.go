@@ -52,6 +52,7 @@ func (c *Cluster) page(q *question, a *answer) error {
 		a.pieces, a.Next, a.Newest, a.Semantics = p.Pieces, p.Next, p.Newest, c.machine.Semantics()
 		return nil
 	})
+	c.o.Writer.AwaitSync() // the page may have changes that a group of one can still lose
 	if errors.Is(fault, mvcc.ErrFuture) {
 		return errors.New("TRYAGAIN this member has not come so far yet")
 	}

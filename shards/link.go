@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"slices"
@@ -28,6 +29,8 @@ const (
 	askMax   = 10 * time.Second // for answers that need the log
 	longMax  = 5 * time.Minute  // for answers that look at all keys
 	idleMax  = 4                // connections that are kept to one address
+
+	answerMax = math.MaxInt32 // bytes of an answer from a shard of this cluster; a page may have the longest string
 )
 
 // question has the arguments of all verbs: see Cluster.answer.
@@ -42,6 +45,7 @@ type question struct {
 	Data   []byte       `json:"data,omitzero"`
 	Slots  slot.Set     `json:"slots,omitzero"`
 	Args   [][]byte     `json:"args,omitzero"`
+	Node   uint64       `json:"node,omitzero"`
 }
 
 // answer has the results of all verbs.
@@ -74,6 +78,7 @@ func (c *Cluster) dial(ctx context.Context, address, key string) (*line, error) 
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	l := &line{client.Over(conn), conn, func() { stop(); conn.Close() }}
 	if key != "" {
+		l.Allow(answerMax)
 		_, err = l.Do(helloMax, "AUTH", keyspace.ShardsUser, key)
 	} else if password := view.String("masterauth"); password != "" {
 		_, err = l.Do(helloMax, "AUTH", cmp.Or(view.String("masteruser"), "default"), password)

@@ -29,6 +29,7 @@ type Node struct {
 	Plain   int    `json:"plain"` // for clients without TLS
 	Bus     int    `json:"bus"`   // of Raft
 	Up      bool   `json:"up"`
+	Votes   bool   `json:"votes"`
 	Applied uint64 `json:"applied"`
 	Heard   int64  `json:"heard"` // when it last answered, by the wall clock in milliseconds; 0: never, or it is the node that tells
 	Self    bool   `json:"-"`

@@ -19,6 +19,7 @@ var machineCommands = map[string]func(*execution, *keyspace.Tx) (resp.Value, err
 	MemberCommand:    func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.member(), nil },
 	SemanticsCommand: func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.raise() },
 	FollowCommand:    func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.follow(tx), nil },
+	TakeCommand:      func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.take(tx), nil },
 	SlotsCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.changeSlots(tx), nil },
 	SweepCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.sweep(tx), nil },
 	RelayedCommand:   func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.relayed(tx), nil },

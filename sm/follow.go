@@ -21,7 +21,8 @@ import (
 //	RUN                                 a new leader takes over: run 5 begins at 131
 //	run 4, from 131 to 160: INCR n      the old leader's: refused
 //
-// The place is written in the same Pebble batch as the changes. A copy of all data works in the same way: it counts its requests in place of bytes.
+// The place is written in the same Pebble batch as the changes. A copy of all data works in the same way: it counts its requests in place of bytes. If the source is another
+// group, the places of its stream are its revisions.
 
 // Phase is how far a group is with following.
 type Phase uint8
@@ -61,6 +62,9 @@ func (m *Machine) Follows() bool {
 	f := m.followed.Load()
 	return f != nil && f.Active()
 }
+
+// Heard returns how many requests that follow this process has applied. Any goroutine may call it.
+func (m *Machine) Heard() uint64 { return m.heard.Load() }
 
 // AppendFollowed appends a request that follows: ops take the state from one place of run to the next. db is selected behind them.
 func AppendFollowed(dst []byte, run, from, to uint64, db uint32, ops []Op) []byte {
@@ -116,17 +120,26 @@ func (x *execution) followed(tx *keyspace.Tx, op *LocalOp) error {
 		}
 		if v.IsError() {
 			tx.Rollback(mark)
-			answer = resp.Error(fmt.Sprintf("ERR %.40q of the key %.100q: %s", x.args[0], x.args[min(1, len(x.args)-1)], v.Text()))
+			answer = x.notFollowed(v)
 		}
 	}
 	if !answer.IsError() {
 		f.Offset, f.DB = to, db
 		x.m.moved = true
+		x.m.heard.Add(1)
 	}
 	if op != nil {
 		x.local.Out = answer.Append(x.local.Out, op.Proto)
 	}
 	return nil
+}
+
+// notFollowed returns the reply to a request whose present command has failed with v.
+func (x *execution) notFollowed(v resp.Value) resp.Value {
+	if string(x.args[0]) == TakeCommand {
+		return v
+	}
+	return resp.Error(fmt.Sprintf("ERR %.40q of the key %.100q: %s", x.args[0], x.args[min(1, len(x.args)-1)], v.Text()))
 }
 
 func (d *decoder) followedHead() (run, from, to uint64, db uint32, ops int) {
@@ -215,6 +228,34 @@ func (x *execution) follow(tx *keyspace.Tx) resp.Value {
 		f.History = string(c.At(3))
 	default:
 		return Overtaken
+	}
+	return resp.OK()
+}
+
+// TakeCommand is the internal command that brings the data of another group. It is applied only in a request that follows.
+//
+//	" TAKE" ROWS piece                     a piece of an mvcc.Page
+//	" TAKE" LIBRARIES [name code ...]      these replace all libraries of functions
+const TakeCommand = " TAKE"
+
+// take is TakeCommand.
+func (x *execution) take(tx *keyspace.Tx) resp.Value {
+	var err error
+	switch args := x.args[1:]; {
+	case !x.follows || !tx.Since(keyspace.SemanticsOfCopies):
+		return command.WrongArity(TakeCommand)
+	case len(args) == 2 && string(args[0]) == "ROWS":
+		err = tx.Take(args[1], nil)
+	case len(args)%2 == 1 && string(args[0]) == "LIBRARIES":
+		tx.FlushLibraries()
+		for i := 1; i < len(args) && err == nil; i += 2 {
+			err = tx.PutLibrary(keyspace.Library{Name: string(args[i]), Code: string(args[i+1])})
+		}
+	default:
+		return command.WrongArity(TakeCommand)
+	}
+	if err != nil {
+		return resp.Error(err.Error())
 	}
 	return resp.OK()
 }

@@ -139,6 +139,7 @@ type Machine struct {
 	slots   atomic.Pointer[slot.Table]
 
 	followed  atomic.Pointer[Followed]
+	heard     atomic.Uint64
 	copying   atomic.Bool // only a part of the data is here; it changes under the store's lock
 	scripting *command.Scripting
 	semantics atomic.Uint64

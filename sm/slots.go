@@ -67,10 +67,11 @@ func (x *execution) changeSlots(tx *keyspace.Tx) resp.Value {
 	at := slot.Moment{Revision: x.space.Store.View().Revision(), Time: tx.Now(), Random: tx.Rand()}
 	mark, old := tx.Mark(), tx.Slots()
 	next, err := old.Apply(&c, at)
+	noted := err == nil && old != nil && next != nil && c.Op != slot.Rows && tx.Since(keyspace.SemanticsOfCopies) && tx.NoteSlots(old.Held(), next.Held())
 	if err == nil {
 		err = x.beside(tx, &c, next, x.args[2])
 	}
-	if err == nil && c.Op == slot.Take && len(tx.Changes()) > 0 { // the slots' past begins behind these changes
+	if err == nil && (noted || c.Op == slot.Take && len(tx.Changes()) > 0) { // the slots' past begins behind these changes
 		at.Revision++
 		next, err = old.Apply(&c, at)
 	}

@@ -25,14 +25,16 @@ type shardRig struct {
 	now int64
 }
 
+func newShardRig(t testing.TB) *shardRig {
+	r := &shardRig{replicaRig: newReplica(t), log: []entry{{1, AppendIncarnate(nil, testNode, 1)}}}
+	r.apply(r.log)
+	r.say(SemanticsCommand, fmt.Sprint(NewestSemantics))
+	return r
+}
+
 // twoShards returns a first shard with all slots, and a second one that wants them.
 func twoShards(t testing.TB) (source, target *shardRig) {
-	source, target = &shardRig{replicaRig: newReplica(t)}, &shardRig{replicaRig: newReplica(t)}
-	for _, r := range []*shardRig{source, target} {
-		r.log = []entry{{1, AppendIncarnate(nil, testNode, 1)}}
-		r.apply(r.log)
-		r.say(SemanticsCommand, fmt.Sprint(NewestSemantics))
-	}
+	source, target = newShardRig(t), newShardRig(t)
 	source.change(slot.Change{Op: slot.Found, Shard: 1}, "")
 	source.change(slot.Change{Op: slot.List, Shard: 2}, "")
 	target.change(slot.Change{Op: slot.Join, Shard: 2, Table: source.m.Slots()}, "{}")
@@ -40,11 +42,13 @@ func twoShards(t testing.TB) (source, target *shardRig) {
 	return source, target
 }
 
-func (r *shardRig) run(q request) string {
+func (r *shardRig) run(q request) string { return r.runEncoded(q.now, q.append(nil)) }
+
+func (r *shardRig) runEncoded(now int64, body []byte) string {
 	number, local := uint64(len(r.log)), &Local{Ops: []LocalOp{{Kind: OpRequest, Proto: resp.RESP2}}}
-	r.now, r.locals = max(r.now, q.now), map[uint64]*Local{number: local}
+	r.now, r.locals = max(r.now, now), map[uint64]*Local{number: local}
 	h := Header{Node: testNode, Incarnation: 1, Number: number, Now: r.now, Seed: number * seedStep, Count: 1}
-	r.log = append(r.log, entry{number + 1, SealBatch(nil, h, q.append(nil))})
+	r.log = append(r.log, entry{number + 1, SealBatch(nil, h, body)})
 	r.apply(r.log[number:])
 	return strings.Join(strings.Fields(string(local.Out)), " ")
 }
@@ -127,16 +131,58 @@ func (r *shardRig) write(g *grammar, n int) {
 	}
 }
 
+// copiedLines are commands that make keys which are hard to copy.
+var copiedLines = strings.Split("XADD x0 * F V|XADD x0 * F V|XADD x0 MAXLEN N * F V|XGROUP CREATE x0 g 0 MKSTREAM|XREADGROUP GROUP g F STREAMS x0 >|"+
+	"XGROUP DELCONSUMER x0 g F|RENAME x0 x1|SETRANGE k7 600000 V|SETRANGE k7 T V|RENAME k7 k8|PEXPIRE k7 90000|LTRIM l7 150 -150|LPOP l7|RPUSH l7 V|HDEL h7 (F)*", "|")
+
+const longCollections = "for i=1,1500 do redis.call('RPUSH','{t}l7',i) redis.call('HSET','{t}h7','m'..i,i) end"
+
+// TestFollowGroupUnderWrites: a group that takes all pages of another one has its keys, also when databases are flushed and exchanged meanwhile.
+func TestFollowGroupUnderWrites(t *testing.T) {
+	for seed := range *moveSeeds {
+		rng := rand.New(rand.NewPCG(seed, 6))
+		g := newGrammar(t, rng)
+		g.lines = append(g.lines, copiedLines)
+		source, target := newShardRig(t), newShardRig(t)
+		source.say("EVAL", longCollections, "0")
+		source.write(g, 300)
+		target.say(FollowCommand, "BEGIN", "source:1")
+		target.say(FollowCommand, "COPY", "1")
+		at, requests := mvcc.Place{Revision: source.m.Space().Store.Revision()}, uint64(0)
+		for pages := range 30 {
+			if source.write(g, rng.IntN(40)); rng.IntN(6) == 0 {
+				source.say("SWAPDB", "0", "1")
+			} else if rng.IntN(20) == 0 {
+				source.say("FLUSHDB")
+			}
+			for more := true; more; requests++ {
+				p, err := source.m.Space().Store.Copy(at, mvcc.Choice{Databases: 16})
+				var ops []Op
+				for _, piece := range p.Pieces {
+					ops = append(ops, Op{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}})
+				}
+				if got := target.runEncoded(source.now, AppendFollowed(nil, 1, requests, requests+1, 0, ops)); err != nil || got != "+OK" {
+					t.Fatalf("seed %d, page %d: %v, %s", seed, pages, err, got)
+				}
+				at, more = p.Next, pages == 29 && !p.Newest
+			}
+		}
+		target.say(FollowCommand, "COPIED", "1", fmt.Sprint(requests), "history", "1", "0")
+		if got, want := target.contents(), source.contents(); got != want || want == "" {
+			t.Fatalf("seed %d: %s", seed, differs(got, want))
+		}
+	}
+}
+
 // TestMoveUnderWrites: the target ends with the keys that the source had at Give, whatever clients write meanwhile, and whenever it restarts.
 func TestMoveUnderWrites(t *testing.T) {
 	for seed := range *moveSeeds {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		g := newGrammar(t, rng)
-		g.lines = append(g.lines, strings.Split("XADD x0 * F V|XADD x0 * F V|XADD x0 MAXLEN N * F V|XGROUP CREATE x0 g 0 MKSTREAM|XREADGROUP GROUP g F STREAMS x0 >|"+
-			"XGROUP DELCONSUMER x0 g F|RENAME x0 x1|SETRANGE k7 600000 V|SETRANGE k7 T V|RENAME k7 k8|PEXPIRE k7 90000|LTRIM l7 150 -150|LPOP l7|RPUSH l7 V|HDEL h7 (F)*", "|"))
+		g.lines = append(g.lines, copiedLines)
 		source, target := twoShards(t)
 		source.chance, target.chance = rng, rng
-		source.say("EVAL", "for i=1,1500 do redis.call('RPUSH','{t}l7',i) redis.call('HSET','{t}h7','m'..i,i) end", "0")
+		source.say("EVAL", longCollections, "0")
 		source.write(g, 300)
 		at := target.come(source)
 		for pages := 0; pages < 15; pages++ {

@@ -43,7 +43,7 @@ func (l *Log) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, error
 
 // addChange adds a change to a block. It encodes the fields as they are sent to clients.
 func addChange(b *Block, c *keyspace.Change) {
-	w := Change{Rev: c.Rev, Database: c.Database, With: c.With, Swap: c.Swaps(), Whole: c.Key == nil, Head: uint32(len(b.Text)), Heads: 2}
+	w := Change{Rev: c.Rev, Database: c.Database, With: c.With, Swap: c.Swaps(), Whole: c.Key == nil, All: c.Everywhere(), Head: uint32(len(b.Text)), Heads: 2}
 	b.Text = appendField(b.Text, "op", []byte(c.Op))
 	b.Text = appendField(b.Text, "db", strconv.AppendUint(nil, uint64(c.Database), 10))
 	if !w.Whole {
@@ -74,7 +74,7 @@ func appendChange(dst []byte, n *Name, b *Block, c *Change) []byte {
 	if n.Keys {
 		fields, end = c.Heads, c.Body
 		if c.Whole {
-			fields, end = c.Heads+c.Bodies, c.Old // the body of a swap names the other database
+			fields, end = c.Heads+c.Bodies, c.Old // the body names the other database of a swap, or slots
 		}
 	}
 	if n.Prev {

@@ -94,7 +94,7 @@ func (f *Filter) Pattern() []byte {
 // wants reports whether the filter selects a change of the block. A change of a whole database matches every pattern, because the database may have had
 // keys that match.
 func (f *Filter) wants(b *Block, c *Change, e *effort) bool {
-	if !f.anyDatabase && c.Database != f.database && !(c.Swap && c.With == f.database) {
+	if !f.anyDatabase && !c.All && c.Database != f.database && !(c.Swap && c.With == f.database) {
 		return false
 	}
 	if f.anyKey || c.Whole {

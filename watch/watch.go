@@ -16,7 +16,8 @@ type Change struct {
 	Database uint32
 	With     uint32 // the other database, if Swap is set
 	Swap     bool
-	Whole    bool // the change affects all keys of the database
+	Whole    bool // the change names no key: it may affect all keys of the database,
+	All      bool // or of all databases
 
 	KeyAt, KeyEnd   uint32 // offsets of the key, within the part Head
 	Head, Body, Old uint32 // offsets of the parts: what changed, how it changed, and the previous value

@@ -45,6 +45,8 @@ type Conn struct {
 	name string // what errors call the node; "" leaves errors as they are
 	most int    // bytes that a reply may take; 0 is replyMax
 	room int    // of which the present reply has left so many
+
+	longest int // bytes that one string may have; 0 is textMax
 }
 
 // Reply is a reply of a node. Text is set for all replies except arrays and null.
@@ -57,6 +59,9 @@ type Reply struct {
 
 // ErrReply is returned if the other side does not speak Redis' protocol, or if its reply exceeds a limit.
 var ErrReply = errors.New("the reply is not in Redis' protocol")
+
+// ErrLong is the ErrReply of a reply that has more bytes than Allow has named.
+var ErrLong = fmt.Errorf("%w, or too long", ErrReply)
 
 // Dial connects and authenticates, each within the time given.
 func Dial(to Remote, within time.Duration) (*Conn, error) {
@@ -92,6 +97,9 @@ func (c *Conn) Close() error { return c.net.Close() }
 
 // Over returns a connection that was made elsewhere. Its errors do not name the node.
 func Over(conn net.Conn) *Conn { return &Conn{net: conn, in: bufio.NewReaderSize(conn, 32<<10)} }
+
+// Allow lets replies take so many bytes, even in one string.
+func (c *Conn) Allow(bytes int) { c.most, c.longest = bytes, bytes }
 
 // Refusal is an error reply.
 type Refusal string
@@ -154,9 +162,11 @@ func (c *Conn) read(depth int) (Reply, error) {
 		return Reply{}, ErrReply
 	case n < 0:
 		return Reply{Null: true}, nil
-	case line[0] == '$' && n <= min(textMax, c.room):
+	case line[0] == '$' && n <= min(cmp.Or(c.longest, textMax), c.room):
 		c.room -= n
 		return c.readText(n)
+	case line[0] == '$' && c.longest > 0:
+		return Reply{}, ErrLong
 	case line[0] != '*' || n > listMax:
 		return Reply{}, ErrReply
 	}

@@ -65,7 +65,7 @@ var mayImport = map[string]string{
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
-	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf internal/datadir",
+	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "rdb resp/words",
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 

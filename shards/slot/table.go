@@ -78,7 +78,7 @@ func (t *Table) UnmarshalJSON(text []byte) error {
 
 // derive computes the fields that follow from the others.
 func (t *Table) derive() {
-	t.served, t.foreign = t.Spans.Of(t.Self).Without(t.Lost), nil
+	t.served, t.foreign = t.Held(), nil
 	if t.Out != nil {
 		t.served = t.served.Without(t.Out.Slots)
 	}
@@ -107,6 +107,9 @@ func (t *Table) Served() Set {
 	}
 	return t.served
 }
+
+// Held returns the slots whose keys are this shard's: those that it serves, is giving away, or would serve without Doubt.
+func (t *Table) Held() Set { return t.Spans.Of(t.Self).Without(t.Lost) }
 
 // Foreign returns the slots whose keys here are only a part of a copy, or left from before a move. It is nil if there are none.
 func (t *Table) Foreign() *Set {

@@ -86,8 +86,9 @@ func TestShardsRedirect(t *testing.T) {
 		"MULTI", "OK", "GET a", "QUEUED", "GET c", "QUEUED", "EXEC", "CROSSSLOT.*", "MULTI", "OK", "GET b", movedB, "EXEC", "EXECABORT.*",
 		"CLUSTER NODES", ".*myself,master.* 0-3299 3301-16383\n.* master .* 3300\n", "CLUSTER INFO", ".*slots_ok:16384.*cluster_size:2.*",
 		"CLUSTER SLOTS", "<<0 3299 .*<3300 3300 <127.0.0.1 "+strconv.Itoa(two.Port)+" .*<3301 16383 .*", "CLUSTER MEET ::1 1", "ERR .*RAFT SHARD.*",
-		"XRANGE __changes__ - +", "<<1-0 [^>]*>> <1-1 [^>]*>>>", "RAFT SHARD MOVE 16384 x", "ERR slots are.*", "RAFT SHARD ALONE", "ERR .*other shards.*")
-	d.says("INCR b", "3", "XREVRANGE __changes__ + -", `<<\d{9}-0 <op set db 0 key b value 3>>>`, "CLUSTER SLOT-STATS SLOTSRANGE 0 9000", "<<3300 <key-count 1>>>")
+		"XRANGE __changes__ - +", `<<1-0 [^>]*>> <1-1 [^>]*>> <\d-0 <op gone db 0 slots 3300>>>`, "RAFT SHARD MOVE 16384 x", "ERR slots are.*", "RAFT SHARD ALONE", "ERR .*other shards.*")
+	d.says("INCR b", "3", "XREVRANGE __changes__ + -", `<<\d{9}-0 <op set db 0 key b value 3>> <\d{9}-0 <op come db 0 slots 3300>>>`,
+		"XRANGE __changes+keys__@3__:x - +", `<<\d{9}-0 <op come db 0 slots 3300>>>`, "CLUSTER SLOT-STATS SLOTSRANGE 0 9000", "<<3300 <key-count 1>>>")
 
 	blocked, listener, movedC := r.dialogue(one), r.dialogue(one), "MOVED 7365 "+two.Addr()
 	blocked.says("BLPOP c 0", "")

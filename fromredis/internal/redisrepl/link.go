@@ -31,6 +31,9 @@ const valkeyVersion = "9.0.0"
 // ErrUnreadable: the copy has arrived, and holds something that cannot be read here.
 var ErrUnreadable = errors.New("the copy cannot be read")
 
+// ErrRedoubt means that the server is a node of Redoubt, which is followed in another way.
+var ErrRedoubt = errors.New("the server is a node of Redoubt")
+
 // Source is a server to follow.
 type Source struct {
 	Address        string // host:port
@@ -64,14 +67,7 @@ func (e ErrRefused) Error() string { return "the server answers: " + string(e) }
 
 // Dial connects, authenticates and introduces itself as a replica. It gives up when ctx ends; so does everything that waits for the link.
 func Dial(ctx context.Context, from Source) (*Link, error) {
-	dialer := &net.Dialer{Timeout: dialMax}
-	var conn net.Conn
-	var err error
-	if from.TLS != nil {
-		conn, err = (&tls.Dialer{NetDialer: dialer, Config: from.TLS}).DialContext(ctx, "tcp", from.Address)
-	} else {
-		conn, err = dialer.DialContext(ctx, "tcp", from.Address)
-	}
+	conn, err := from.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -84,6 +80,26 @@ func Dial(ctx context.Context, from Source) (*Link, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+// Connect opens a connection, and says nothing on it.
+func (s *Source) Connect(ctx context.Context) (net.Conn, error) {
+	dialer := &net.Dialer{Timeout: dialMax}
+	if s.TLS != nil {
+		return (&tls.Dialer{NetDialer: dialer, Config: s.TLS}).DialContext(ctx, "tcp", s.Address)
+	}
+	return dialer.DialContext(ctx, "tcp", s.Address)
+}
+
+// Login returns the command that logs in, or nil if none is needed.
+func (s *Source) Login() []string {
+	switch {
+	case s.Password == "":
+		return nil
+	case s.User == "":
+		return []string{"AUTH", s.Password}
+	}
+	return []string{"AUTH", s.User, s.Password}
 }
 
 // patient gives up a read when nothing came for too long.
@@ -104,16 +120,15 @@ func (l *Link) introduce(from Source) error {
 	if answer, err := l.ask("PING"); err != nil && !strings.HasPrefix(answer, "-NOAUTH") && !strings.HasPrefix(answer, "-NOPERM") {
 		return err
 	}
-	if from.Password != "" {
-		args := []string{"AUTH", from.Password}
-		if from.User != "" {
-			args = []string{"AUTH", from.User, from.Password}
-		}
+	if args := from.Login(); args != nil {
 		if _, err := l.ask(args...); err != nil {
 			return err
 		}
 	}
-	if _, err := l.ask("REPLCONF", "listening-port", strconv.Itoa(from.Port)); err != nil {
+	if answer, err := l.ask("REPLCONF", "listening-port", strconv.Itoa(from.Port)); err != nil {
+		if strings.Contains(answer, "nodes of Redoubt") { // every version refuses replicas of Redis with these words
+			return ErrRedoubt
+		}
 		return err
 	}
 	if _, err := l.ask("REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
