@@ -163,6 +163,11 @@ func (s *Session) refuse(e *entry, args [][]byte) resp.Value {
 	if r := svc.refuseFollower(e); !r.IsNone() {
 		return r
 	}
+	if scripts := svc.machine.Scripting(); scripts.Runs() {
+		if r := svc.refuseAsBusy(scripts, e); !r.IsNone() {
+			return r
+		}
+	}
 	if e.Flags&command.Protected != 0 && !svc.allowed(s, e) {
 		return protectedReply(e)
 	}

@@ -161,3 +161,19 @@ func TestHoldOfLostJobEnds(t *testing.T) {
 		t.Error("the write did not wait")
 	}
 }
+
+// TestBusyReplies: only with busy-replies do other clients hear of a long script.
+func TestBusyReplies(t *testing.T) {
+	n := startForking(t, "--script-steps-max", "100000000000", "--busy-reply-threshold", "1", "--busy-replies", "yes")
+	c, script := n.dial(t), n.wire(t)
+	script.Send("EVAL", "while true do end", "0")
+	talk.Until(t, "others are refused", func() bool { return strings.Contains(c.Say("GET k"), "BUSY Redis is busy running a script") })
+	c.Want("SCRIPT KILL", "OK")
+	script.Hears("- ERR Script killed by user with SCRIPT KILL...")
+	c.Want("CONFIG SET busy-replies no", "OK")
+	script.Send("EVAL", "while true do end", "0")
+	talk.Until(t, "the script is killed", func() bool {
+		c.Want("GET k", "(nil)")
+		return c.Say("SCRIPT KILL") == "OK"
+	})
+}

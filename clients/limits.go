@@ -130,6 +130,16 @@ func (svc *Service) refuseFollower(e *entry) resp.Value {
 	return resp.None
 }
 
+// refuseAsBusy returns the reply of Redis beside a long script, if busy-replies asks for that. Members go on talking to each other.
+func (svc *Service) refuseAsBusy(scripts *command.Scripting, e *entry) resp.Value {
+	view := svc.conf.View()
+	threshold := view.Int("busy-reply-threshold")
+	if !view.Bool("busy-replies") || threshold == 0 || e.Flags&command.AllowBusy != 0 || strings.HasPrefix(e.name, "raft|") {
+		return resp.None
+	}
+	return scripts.Busy(threshold)
+}
+
 var (
 	copyingReply  = resp.Error("LOADING Redoubt is copying the data of the server that it follows")
 	readOnlyReply = resp.Error("READONLY You can't write against a read only replica.")

@@ -32,6 +32,7 @@ type Scripting struct {
 	shelf    atomic.Pointer[shelf] // the libraries that were asked for last
 	anyQuiet atomic.Bool           // a compiled script or function has declared that it writes nothing
 	readers  map[*nested]bool      // running scripts that only read, or run on a fork
+	anyRuns  atomic.Bool           // readers is not empty
 	judges   judges
 }
 
@@ -228,6 +229,27 @@ func (s *Scripting) reads(e *nested, begins bool) {
 	} else {
 		delete(s.readers, e)
 	}
+	s.anyRuns.Store(len(s.readers) > 0)
+}
+
+// Runs reports whether any script runs that SCRIPT KILL or FUNCTION KILL can end.
+func (s *Scripting) Runs() bool { return s.anyRuns.Load() }
+
+// Busy returns the reply of Redis to other clients if such a script has worked for about that many milliseconds, and None otherwise.
+func (s *Scripting) Busy(millis int64) resp.Value {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var long [2]bool // by engineKind
+	for e := range s.readers {
+		long[e.kind] = long[e.kind] || e.millis.Load() >= millis
+	}
+	switch {
+	case long[ofScripts]:
+		return ErrorReply(errBusyScript)
+	case long[ofFunctions]:
+		return ErrorReply(errBusyFunction)
+	}
+	return resp.None
 }
 
 // kill ends running scripts, or functions, that only read or run on a fork. The others end only by their limits, as that happens on all nodes alike.

@@ -14,8 +14,8 @@ func observabilityDirectives() []Directive {
 			Summary: "Whether the latency of each command is recorded for INFO latencystats."},
 		{Name: "latency-tracking-info-percentiles", Kind: Percentiles, Default: "50 99 99.9", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Percentiles shown by INFO latencystats."},
-		{Name: "busy-reply-threshold", Aliases: []string{"lua-time-limit"}, Kind: Integer, Max: math.MaxInt64, Default: "5000", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "A script ends at `script-steps-max`, so there is no BUSY error."},
+		{Name: "busy-reply-threshold", Aliases: []string{"lua-time-limit"}, Kind: Integer, Max: math.MaxInt64, Default: "5000", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Milliseconds of a script's work after which `busy-replies` applies; 0 is never."},
 		{Name: "notify-keyspace-events", Kind: KeyEvents, Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Classes of key events that subscribers receive, as letters of KEg$lshzxetdmnA. Without K or E they receive none."},
 	}

@@ -61,6 +61,8 @@ func redoubtDirectives() []Directive {
 			Summary: "How much a command, or a whole MULTI block, may write, as [operations.md](operations.md#memory) counts it; 0 is a quarter of the memory of the member that has the least."},
 		{Name: "large-request-changes", Kind: Integer, Max: 10_000_000, Default: "20000", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "A command, script or MULTI block with more changes, or with 100 times as many steps, runs [beside the log](guarantees.md#large-commands), so that other clients do not wait for it; 0 is never."},
+		{Name: "busy-replies", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Whether this node answers BUSY, as Redis does, while a script has run on it for longer than `busy-reply-threshold`. That is for watchdogs that send SCRIPT KILL then. Otherwise clients are served beside the script."},
 		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its keys](operations.md#what-one-request-may-take); 0 follows the memory of the member that has the least."},
 		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "200000000", Scope: Cluster, Mutable: true, Meaning: Active,

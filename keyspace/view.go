@@ -245,10 +245,20 @@ func (l loaded) find(it *mvcc.Item) (value []byte, ok bool) {
 	return nil, false
 }
 
+// gappedBytesMax is how long the kept values may be together before one with gaps is left out. The collector counts gaps as memory in use.
+const gappedBytesMax = StringBytesMax + 64<<20
+
 func (l *loaded) add(it *mvcc.Item, value []byte) {
-	if it.Ref != 0 && len(*l) < loadedMax && (len(*l) == 0 || !it.MayHaveGaps()) { // the collector counts gaps as memory in use
+	if it.Ref != 0 && len(*l) < loadedMax && (!it.MayHaveGaps() || l.bytes()+int64(len(value)) <= gappedBytesMax) {
 		*l = append(*l, mvcc.Loaded{Ref: it.Ref, Mod: it.Mod, Value: value})
 	}
+}
+
+func (l loaded) bytes() (n int64) {
+	for i := range l {
+		n += int64(len(l[i].Value))
+	}
+	return n
 }
 
 // TTL returns the remaining life of a key in milliseconds, or -1 if it has no deadline.

@@ -25,3 +25,6 @@ func (m *Machine) QuietScript(spec *command.Spec, argv [][]byte) (quiet, stored 
 	view := m.View(0, 0, false)
 	return m.scripting.Quiet(spec, argv, &view)
 }
+
+// Scripting returns what runs the scripts of this node.
+func (m *Machine) Scripting() *command.Scripting { return m.scripting }

@@ -180,6 +180,16 @@ func TestFarBit(t *testing.T) {
 	}
 }
 
+// TestScriptReadsBitmapOnce: a script that uses a bitmap on disk again and again reads it once, also behind another value.
+func TestScriptReadsBitmapOnce(t *testing.T) {
+	s := newSubject(t)
+	s.renew(0)
+	loop := []string{"EVAL", "redis.call('getrange','string',0,0) for i=1,100000 do redis.call('getbit','bitmap',i) end", "0"}
+	if _, err := s.try(request{commands: [][]string{loop}}); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestLargeResults: commands and MULTI blocks whose result or reply is far larger than the request are answered or refused.
 func TestLargeResults(t *testing.T) {
 	n := start(t)

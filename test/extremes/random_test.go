@@ -32,7 +32,7 @@ type request struct {
 	deaf     int // so many clients send the commands and read nothing; 0: one client, which reads
 }
 
-// TestExtremes: any request is answered or refused within seconds of the node's processor time, and the node lives within its memory.
+// TestExtremes: any request is answered or refused within seconds, and the node lives within its memory.
 func TestExtremes(t *testing.T) {
 	s := newSubject(t)
 	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)

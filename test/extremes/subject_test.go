@@ -19,7 +19,7 @@ import (
 )
 
 // make extremes allows two seconds. The default is for a run beside all other tests, where shared caches make the same work take longer.
-var within = flag.Duration("within", 5*time.Second, "processor time that the node may take for a request")
+var within = flag.Duration("within", 5*time.Second, "time that the node may take for a request")
 
 const (
 	wide      = 100_000 // bytes of a long element
@@ -101,10 +101,11 @@ func (s *subject) spent() bool {
 	return err != nil || held > memory/4
 }
 
-// try sends a request, and then a write of another client. It returns the processor time until both were answered.
+// try sends a request, and then a write of another client. It returns the time until both were answered. On a busy machine only the
+// node's processor time counts, since the rest is the fault of other programs.
 func (s *subject) try(q request) (took time.Duration, err error) {
 	s.tried++
-	before, done, addr := s.busy(), make(chan error, 1), s.Addr
+	began, before, done, addr := time.Now(), s.busy(), make(chan error, 1), s.Addr
 	most := *within * time.Duration(1+q.deaf/50) // many clients make many requests
 	go func() { done <- q.send(addr) }()
 	look := time.NewTicker(lookEvery)
@@ -120,12 +121,12 @@ func (s *subject) try(q request) (took time.Duration, err error) {
 		if peak := s.PeakRSS(); peak > memory {
 			return took, fmt.Errorf("the node took %d MB", peak>>20)
 		}
-		if took = s.busy() - before; took > 2*most {
-			return took, fmt.Errorf("no answer after %s of processor time", took)
+		if took = min(time.Since(began), s.busy()-before); took > 2*most {
+			return took, fmt.Errorf("no answer after %s", took)
 		}
 	}
 	if err == nil && took > most {
-		err = fmt.Errorf("%w: %s of processor time", errSlow, took)
+		err = fmt.Errorf("%w: %s", errSlow, took)
 	}
 	return took, err
 }

@@ -39,6 +39,12 @@ const (
 // flagsForSuite let the suite use DEBUG and the protected directives, in both servers.
 var flagsForSuite = []string{"--enable-debug-command", "yes", "--enable-protected-configs", "yes"}
 
+// flagsForBusy are for this server in the units that have cases about busy scripts. Those wait for BUSY, and for a script that runs for some seconds.
+var (
+	flagsForBusy = []string{"--busy-replies", "yes", "--script-steps-max", "1000000000"}
+	busyUnits    = []string{"unit/scripting", "unit/functions", "unit/multi"}
+)
+
 type options struct {
 	units   []string
 	server  string
@@ -186,7 +192,11 @@ func runUnit(o options, command, work, tree, unit string, want expectation) (out
 	if err != nil {
 		return outcome{}, err
 	}
-	srv, err := process.Start(command, port, dir, startMax, flagsForSuite...)
+	flags := flagsForSuite
+	if strings.Contains(command, "redoubt") && slices.Contains(busyUnits, unit) {
+		flags = slices.Concat(flags, flagsForBusy)
+	}
+	srv, err := process.Start(command, port, dir, startMax, flags...)
 	if err != nil {
 		return outcome{}, err
 	}
