@@ -56,6 +56,7 @@ func (svc *Service) applyConf([]string) {
 
 // admit decides whether to serve a new connection. It returns the error to send, or None.
 func (svc *Service) admit(t transport) resp.Value {
+	<-svc.net.begun
 	svc.stats.Connections.Add(1)
 	switch {
 	case svc.net.refusing.Load():

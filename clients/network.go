@@ -23,12 +23,14 @@ type network struct {
 	addresses []string
 	path      string        // path of the unix socket; empty if there is none
 	inside    *loop         // for connections that come from this process: see Service.Dial
+	begun     chan struct{} // closed when listen returns
 	ended     chan struct{} // closed by stop
 }
 
-// listen opens the client ports. Until all of them are open, new connections are refused, so no command runs if a port is in use.
+// listen opens the client ports. New connections wait until all of them are open, so no command runs if a port is in use.
 func (svc *Service) listen() error {
-	n := &network{svc: svc, ended: make(chan struct{})}
+	n := &network{svc: svc, begun: make(chan struct{}), ended: make(chan struct{})}
+	defer close(n.begun)
 	n.refusing.Store(true)
 	if err := n.open(); err != nil {
 		n.closeListeners()
