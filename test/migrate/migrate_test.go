@@ -103,16 +103,8 @@ func TestMigration(t *testing.T) {
 // caughtUp waits until the group has a whole copy, and at the end all that the source has.
 func caughtUp(rig *cluster.Rig, all *writers, source string, wholly bool) error {
 	return await(patience, func() error {
-		theirs, err := info(source)
-		if err != nil {
-			return err
-		}
-		ours, err := info(rig.Nodes[0].Addr())
-		if err != nil {
-			return err
-		}
-		if ours["master_link_status"] != "up" || wholly && ours["slave_repl_offset"] != theirs["master_repl_offset"] {
-			return fmt.Errorf("the group is at %v, the source at %s; %d rounds", ours, theirs["master_repl_offset"], all.total.Load())
+		if err := linked(rig.Nodes[0].Addr(), source, wholly); err != nil {
+			return fmt.Errorf("%w; %d rounds", err, all.total.Load())
 		}
 		return nil
 	})
