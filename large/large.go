@@ -31,7 +31,10 @@ import (
 )
 
 const (
-	jobsMax  = 4 // that run at once on a node; each has its result in memory
+	// A node runs a job at a time for each memoryOfJob bytes that it has. A job has its result in memory, and the values of its script.
+	memoryOfJob = 512 << 20
+	jobsMax     = 4
+
 	forksMax = 3 // of one job, while its keys change all the same
 
 	// holdRounds is how many entries a job waits for before it reads. The first tells the nodes which keys to hold. Each may have one batch under
@@ -48,6 +51,7 @@ const (
 type Options struct {
 	Life     context.Context
 	Conf     *conf.Set
+	Memory   int64 // bytes that the node may use; 0 if that is not known
 	Machine  *sm.Machine
 	Writer   *commit.Writer
 	Holds    *Holds
@@ -76,7 +80,11 @@ type Runner struct {
 
 // New returns a Runner.
 func New(o Options) *Runner {
-	return &Runner{Scripts: Scripts{seed: maphash.MakeSeed()}, o: o, slots: make(chan struct{}, jobsMax)}
+	jobs := int64(jobsMax)
+	if o.Memory > 0 {
+		jobs = min(max(o.Memory/memoryOfJob, 1), jobsMax)
+	}
+	return &Runner{Scripts: Scripts{seed: maphash.MakeSeed()}, o: o, slots: make(chan struct{}, jobs)}
 }
 
 // job is a request at work.

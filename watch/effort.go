@@ -8,6 +8,7 @@ const (
 	effortSteps       = 50_000_000
 	effortStepsOfKey  = 256
 	effortStepsOfByte = 16
+	effortNamesFree   = 100 // each further name takes a step for each change
 )
 
 // effort is what one read of the log has taken, for all its names.
@@ -24,6 +25,11 @@ func (e *effort) matches(pattern, key []byte) bool {
 	matches, left := glob.MatchWithin(pattern, key, effortSteps-e.steps+effortStepsOfKey+effortStepsOfByte*int64(len(key)))
 	e.steps = max(effortSteps-left, 0)
 	return matches
+}
+
+// look counts that so many names look at so many changes.
+func (e *effort) look(names, changes int) {
+	e.steps += int64(max(names-effortNamesFree, 0)) * int64(changes)
 }
 
 func (e *effort) spent() bool { return e.steps > effortSteps }

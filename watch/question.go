@@ -3,6 +3,7 @@ package watch
 import (
 	"errors"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/command"
@@ -76,37 +77,47 @@ func (l *Log) First(q *Question, ids [][]byte, stale bool) error {
 	return l.lookAll(q)
 }
 
-// lookAll reads the log for all names of a question.
+// lookAll reads the log until each name of a question has enough changes for a reply, or has reached the end. The names share each block, so
+// the log is read once however many they are.
 func (l *Log) lookAll(q *Question) error {
 	var r keyspace.ChangeReader
 	var e effort
-	for i := range q.names {
-		err := l.look(&r, &q.names[i], q.count, &e)
-		if err != nil && !errors.Is(err, mvcc.ErrFuture) { // ErrFuture is expected: a READONLY client may have seen newer revisions on another node
-			return err
-		}
+	open := make([]*nameRead, len(q.names))
+	for i := range open {
+		open[i] = &q.names[i]
 	}
-	return nil
-}
-
-// look reads the log for one name, until it has enough changes for a reply or reaches the end of the log.
-func (l *Log) look(r *keyspace.ChangeReader, v *nameRead, count int, e *effort) error {
-	for {
-		b, err := l.find(r, v)
+	for len(open) > 0 {
+		b, err := l.find(&r, neededBy(open))
+		if errors.Is(err, mvcc.ErrFuture) { // a READONLY client may have seen newer revisions on another node
+			return nil
+		}
 		if err != nil || b == nil {
 			return err
 		}
-		enough := v.take(b, count, e)
-		if err := l.refusal(e); err != nil {
+		e.look(len(open), len(b.List))
+		open = slices.DeleteFunc(open, func(v *nameRead) bool {
+			return l.refusal(&e) == nil && v.known.Compare(BehindAll(b.To)) < 0 && v.take(b, q.count, &e)
+		})
+		if err := l.refusal(&e); err != nil {
 			return err
-		}
-		if enough {
-			return nil
 		}
 		if l.ended() {
 			return errEnded
 		}
 	}
+	return nil
+}
+
+// neededBy returns the earliest position of some names, with options that bring all that any of them needs.
+func neededBy(names []*nameRead) *nameRead {
+	all := &nameRead{Name: Name{Keys: true}, known: names[0].known}
+	for _, v := range names {
+		all.Prev, all.Keys = all.Prev || v.Prev, all.Keys && v.Keys
+		if v.known.Compare(all.known) < 0 {
+			all.known = v.known
+		}
+	}
+	return all
 }
 
 // refusal returns the error for a read that has taken too much, or nil.

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -187,6 +188,18 @@ func TestScriptReadsBitmapOnce(t *testing.T) {
 	loop := []string{"EVAL", "redis.call('getrange','string',0,0) for i=1,100000 do redis.call('getbit','bitmap',i) end", "0"}
 	if _, err := s.try(request{commands: [][]string{loop}}); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestManyNamesOfChanges: a read of the log of changes under many names is answered or refused, and does not read the log for each.
+func TestManyNamesOfChanges(t *testing.T) {
+	n := start(t)
+	n.fill()
+	for names, want := range map[int]string{100: "nil", 20_000: "request-steps-max"} {
+		began, args := time.Now(), slices.Concat([]string{"XREAD", "STREAMS"}, times(names, fmt.Sprint("__changes+keys__:none", names)), times(names, "0"))
+		if got := n.do(args); !strings.Contains(got, want) || time.Since(began) > replyIn/4 {
+			t.Errorf("%d names: %s after %s, want %s", names, got, time.Since(began), want)
+		}
 	}
 }
 
