@@ -263,6 +263,7 @@ func xReadGroup(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
+	c.Tx.Combines(2 * (len(r.keys) - 1)) // each further stream has its group and its consumer
 	parts := make([]groupPart, len(r.keys))
 	for i, key := range r.keys {
 		if err := parts[i].find(c, &r, key, r.ids[i]); err != nil {

@@ -102,6 +102,16 @@ const (
 	stepsOfStored     = 800 // an element of a key that is made as a whole; more than that key adds to the budget
 )
 
+// beginStore comes before a key of n elements is made as a whole. If a limit will refuse that, it does so before the first change. A fork
+// could not undo the changes, and would have to begin again.
+func (tx *Tx) beginStore(n int) {
+	if b := tx.work.budget; b != nil {
+		b.owe(0)
+		tx.mv.Allowance().Needs(1 + n)
+	}
+	tx.mv.Reserve(1 + n)
+}
+
 // takeElement counts the bytes of a long element a second time, as those of a string are.
 func (tx *Tx) takeElement(bytes int) {
 	if bytes >= longElement && tx.work.budget != nil {

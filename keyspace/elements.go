@@ -248,7 +248,7 @@ const copiedAtOnce = 1024
 func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 	n := tx.mv.Collection(it).Len()
 	tx.work.budget.owe(n * stepsOfStored)
-	tx.mv.Reserve(1 + n)
+	tx.beginStore(n)
 	made := tx.mv.Make(to, dest, it.Attr)
 	if it.Type == mvcc.Stream {
 		tx.copySide(it, &made)

@@ -103,7 +103,7 @@ func (tx *Tx) StoreSet(key []byte, names [][]byte, event string) {
 		}
 		return
 	}
-	tx.mv.Reserve(1 + len(names))
+	tx.beginStore(len(names))
 	e := tx.newElements(key, mvcc.Set)
 	e.make(tx.space.limits.set(names))
 	for _, name := range names {

@@ -15,6 +15,12 @@ import (
 //	XCLAIM ... b 0 2-0          1-0: [2-0] of b     3-0: [3-0] of a
 const runMax = 32 // ids; twice as many would save little, and make XACK slower
 
+// Steps of a request's budget for a run that is searched and decoded, and for one that is written.
+const (
+	stepsOfRunRead    = 200 // and stepsOfWalk for each id
+	stepsOfRunWritten = 400
+)
+
 // StreamPending is an entry that a consumer has not acknowledged.
 type StreamPending struct {
 	ID         StreamID
@@ -163,6 +169,7 @@ func (e *PendingEditor) seek(id StreamID) {
 		e.from = runID(e.name[len(e.prefix):])
 		e.list = readPendingRun(e.list[:0], e.from, e.was)
 	}
+	e.s.tx.work.budget.spend(int64(stepsOfRunRead + len(e.list)*stepsOfWalk))
 }
 
 // covers reports whether the present run has an id, or would have it.
@@ -246,6 +253,7 @@ func (e *PendingEditor) Flush() {
 			name = e.room
 		}
 		if e.value = appendPendingRun(e.value[:0], from, rest[:n]); !first || string(e.value) != string(e.was) {
+			e.s.tx.work.budget.spend(stepsOfRunWritten)
 			e.s.putSide(sideRun, name, e.value)
 		}
 		first, rest = false, rest[n:]

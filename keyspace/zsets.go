@@ -175,7 +175,7 @@ func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
 		members[i].Name = names.copy(members[i].Name)
 		compact = compact && int64(len(members[i].Name)) <= limits.zsetValue
 	}
-	tx.mv.Reserve(1 + len(members))
+	tx.beginStore(len(members))
 	e := tx.newElements(key, mvcc.ZSet)
 	e.make(hintFor(compact))
 	room := new([8]byte)

@@ -32,7 +32,14 @@ func (a *Allowance) Failed() bool { return a.beyond > 0 && a.left < 0 }
 
 // expect ends a trial early if that many changes will be too many.
 func (a *Allowance) expect(changes int) {
-	if a.beyond > 0 && int64(changes)*changeCost > a.left {
+	if a.beyond > 0 {
+		a.Needs(changes)
+	}
+}
+
+// Needs panics as Take does if that many changes will be too many. A nil Allowance has no bound.
+func (a *Allowance) Needs(changes int) {
+	if a != nil && int64(changes)*changeCost > a.left {
 		a.left = -1
 		panic(ErrAllowance)
 	}

@@ -33,6 +33,20 @@ func TestStoringAgainIsRefused(t *testing.T) {
 	}
 }
 
+// TestPendingEntriesCountSteps: a block that delivers the same entries again and again pays for the runs that it reads and writes.
+func TestPendingEntriesCountSteps(t *testing.T) {
+	r := newWorkRig(t, NewestSemantics)
+	r.do(" CONFIG request-steps-max 100000")
+	for _, line := range []string{"XADD x 1 f v", "XADD x 2 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >"} {
+		r.do(line)
+	}
+	for n, refused := range map[int]bool{50: false, 150: true} {
+		if got := r.multi(nil, slices.Repeat([]string{"XREADGROUP GROUP g c STREAMS x 1"}, n)...); strings.HasSuffix(got, tooSlow) != refused {
+			t.Errorf("%d deliveries end with %q", n, got[len(got)-40:])
+		}
+	}
+}
+
 // TestReadsBehindRefusedWrites: a block whose writes have used up their steps has few left for its reads.
 func TestReadsBehindRefusedWrites(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)

@@ -41,14 +41,15 @@ func (a *Area) Contains(p Point) (distance float64, ok bool) {
 	if northward(p, a.center) > a.height*float64(a.unit)/2 {
 		return 0, false
 	}
-	if Distance(p, Point{a.center.Longitude, p.Latitude}) > a.width*float64(a.unit)/2 {
+	middle, most := Point{a.center.Longitude, p.Latitude}, a.width*float64(a.unit)/2
+	if rough := roughDistance(p, middle); rough > most*(1+roughly)+roughly || rough >= most*(1-roughly)-roughly && Distance(p, middle) > most {
 		return 0, false
 	}
 	return Distance(a.center, p), true
 }
 
-// roughly is larger than any error of roughDistance, both as a part of the distance and in meters. So a point that is outside by more than
-// that is outside on every machine.
+// roughly is larger than any error of roughDistance, both as a part of the distance and in meters. So a point that is inside or outside by
+// more than that is so on every machine.
 const roughly = 1e-3
 
 // roughDistance is Distance in the machine's own arithmetic, some ten times faster.
