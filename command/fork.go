@@ -46,7 +46,7 @@ const (
 	forkShare = 8
 	// stepsOfAccess is what finding a key and an element takes beyond the steps that a script pays for them in apply.
 	stepsOfAccess = 170
-	stepsOfStream = 250 // in addition, for its head, its group and its consumer
+	stepsOfStream = 500 // in addition, for its head, its group and its consumer
 	// stepsSpared is what the change of a counter saves in any case. It is the quickest write on a fork, and a million fit into the default limit.
 	stepsSpared = 160
 )

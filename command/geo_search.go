@@ -75,6 +75,9 @@ func radiusStores(at int) func(argv [][]byte) bool {
 	}
 }
 
+// searchedCells is how many cells a search computes and looks up: nine, to count their members and again to read them.
+const searchedCells = 18
+
 // places returns the matches, sorted and limited to the count.
 func (q *geoQuery) places() []keyspace.Location {
 	if !q.exists {
@@ -87,7 +90,8 @@ func (q *geoQuery) places() []keyspace.Location {
 		q.sort = 1
 	}
 	list := keyspace.Near(q.z, q.area(), limit)
-	q.view.Computes(3 * len(list)) // each is measured, sorted and shown
+	q.view.Computes(searchedCells)
+	q.view.Measures(len(list))
 	if q.sort != 0 {
 		q.view.Apart(func() {
 			slices.SortFunc(list, func(a, b keyspace.Location) int {

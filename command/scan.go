@@ -46,7 +46,7 @@ func scan(c *ReadCall) (resp.Value, error) {
 	}
 	list := c.items(0)
 	next := c.View.Scan(cursor, o.count, o.pattern, func(it mvcc.Item) {
-		if o.typeName == nil || strings.EqualFold(string(o.typeName), keyspace.TypeName(it.Type)) {
+		if name := keyspace.TypeName(it.Type); o.typeName == nil || len(o.typeName) == len(name) && strings.EqualFold(string(o.typeName), name) {
 			list.add(resp.Bulk(it.Key))
 		}
 	})

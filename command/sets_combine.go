@@ -68,7 +68,7 @@ func showSets(c *ReadCall, how keyspace.Combine) (resp.Value, error) {
 
 // readSets returns the sets at keys; absent ones are empty. ok is false after an error, and if another goroutine has to read them.
 func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.Members, ok bool, err error) {
-	total := 0
+	sets, total := make([]keyspace.Members, 0, len(keys)), 0
 	for _, key := range keys {
 		s, err := c.View.SetAt(key)
 		if err != nil {
@@ -90,7 +90,7 @@ func sUnionStore(c *WriteCall) (resp.Value, error) {
 func sDiffStore(c *WriteCall) (resp.Value, error) { return storeSets(c, keyspace.Diff, "sdiffstore") }
 
 func storeSets(c *WriteCall, how keyspace.Combine, event string) (resp.Value, error) {
-	var sets []keyspace.Members
+	sets := make([]keyspace.Members, 0, c.Len()-2)
 	for _, key := range c.From(2) {
 		s, err := c.Tx.SetAt(key)
 		c.Tx.Looked(key, err != nil || s.Len() > 0)

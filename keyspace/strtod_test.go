@@ -1,7 +1,10 @@
 package keyspace
 
 import (
+	"fmt"
 	"math"
+	"math/rand/v2"
+	"strconv"
 	"testing"
 )
 
@@ -54,5 +57,19 @@ func TestLeadingFloat(t *testing.T) {
 	}
 	if f, n, _ := LeadingFloat([]byte("-nan")); !math.IsNaN(f) || n != 4 {
 		t.Errorf("LeadingFloat(-nan) = %v, %d", f, n)
+	}
+}
+
+// TestNumbersAtTheEnds: the quick way for very large and very small numbers gives the bits that strconv gives.
+func TestNumbersAtTheEnds(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	texts := []string{"-0e-324", "-4e-400", "2.4703282292062327e-324", "2.4703282292062328e-324", "1.7976931348623158e308", "1.7976931348623159E+308", "+.5e-320", "010.e300"}
+	for range 3000 {
+		texts = append(texts, fmt.Sprintf("%d.%de%d", r.IntN(200)-100, r.Uint64()>>r.IntN(64), (295+r.IntN(35))*(1-2*r.IntN(2))))
+	}
+	for _, text := range texts {
+		if want, _ := strconv.ParseFloat(text, 64); math.Float64bits(parseNumber(text)) != math.Float64bits(want) {
+			t.Errorf("%s = %v, want %v", text, parseNumber(text), want)
+		}
 	}
 }

@@ -97,6 +97,18 @@ func (tx *Tx) Combines(n int) { tx.work.more(n * stepsOfSource) }
 // Computes counts n elements for which a place or a distance is computed.
 func (v *View) Computes(n int) { v.work.more(n * stepsOfSort) }
 
+// Measures counts n places whose exact distances were computed. One search may find any number, so half of the steps count for the budget
+// only if a later command searches too.
+func (v *View) Measures(n int) {
+	const steps = 3 * stepsOfSort
+	if m := v.work; m.budget != nil && n > 0 {
+		m.count(n * steps)
+		if m.budget.owe(n * steps); m.steps != nil {
+			*m.steps += Work(n * steps)
+		}
+	}
+}
+
 // loads counts a value that is read from disk. That differs between members, so it counts for readers only.
 func (v *View) loads(bytes int) {
 	if v.reader {
