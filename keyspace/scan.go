@@ -21,6 +21,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 		return nil
 	}
 	v.searchKeys()
+	v.work.more(2 * stepsOfSort) // to find the prefix among all names
 	if v.Pauses {
 		if p, ok := v.pin(); ok {
 			keys, ok := p.keysInSteps(prefix, pattern)

@@ -79,7 +79,7 @@ func (c *StreamContent) rank(id StreamID) int {
 
 // Has reports whether there is an entry with that id.
 func (c *StreamContent) Has(id StreamID) bool {
-	c.work().more(stepsOfLookup)
+	c.work().more(2 * stepsOfLookup)
 	at := id.place()
 	_, ok := c.c.Find(at.Major, at.Name)
 	return ok

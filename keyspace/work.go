@@ -118,7 +118,7 @@ func (v *View) loads(bytes int) {
 
 // Steps for a number with a fraction that is read or written exactly.
 const (
-	stepsOfNumber = 200
+	stepsOfNumber = 450
 	stepsOfDigit  = 20
 )
 
