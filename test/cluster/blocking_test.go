@@ -105,8 +105,8 @@ func TestBlockedAcrossNodes(t *testing.T) {
 	}
 }
 
-// TestBlockedBySnapshot serves a client whose node receives the push inside a snapshot. On a slow machine the pop may come inside a snapshot too.
-// Then the client learns that it popped something, and the next one is served.
+// TestBlockedBySnapshot serves a client whose node receives the push inside a snapshot. Rarely the leader sends a second snapshot, with the pop.
+// Then the client learns that it popped something, and the test begins again.
 func TestBlockedBySnapshot(t *testing.T) {
 	t.Parallel()
 	const tries = 12
@@ -116,6 +116,9 @@ func TestBlockedBySnapshot(t *testing.T) {
 		}
 	}
 }
+
+// connectionEnds is a little longer than a node tries to write to a member that reads nothing. Then it drops the entries that wait.
+const connectionEnds = 6 * time.Second
 
 // servedBySnapshot returns false if the client was told that its reply was lost.
 func servedBySnapshot(t *testing.T) (served bool) {
@@ -128,8 +131,9 @@ func servedBySnapshot(t *testing.T) (served bool) {
 	}
 	c := r.block(away, 1, "BLPOP", "none", "jobs", "0")[0]
 	away.Pause()
-	r.expect(leader, "(integer) 1", "RPUSH", "jobs", "x")
 	r.fill(leader)
+	<-time.After(connectionEnds)
+	r.expect(leader, "(integer) 1", "RPUSH", "jobs", "x") // only now, or it would wait in the socket of the paused node
 	for _, n := range r.Nodes {
 		if n != away {
 			r.expect(n, "OK", "RAFT", "SNAPSHOT")
