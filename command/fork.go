@@ -48,7 +48,7 @@ const (
 	stepsOfAccess = 170
 	stepsOfStream = 500 // in addition, for its head, its group and its consumer
 	// stepsSpared is what the change of a counter saves in any case. It is the quickest write on a fork, and a million fit into the default limit.
-	stepsSpared = 160
+	stepsSpared = 170
 )
 
 // discount is what a script on a fork has saved.

@@ -1,9 +1,8 @@
 package command
 
 import (
-	"errors"
-
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -20,19 +19,20 @@ type lcsOptions struct {
 }
 
 func lcs(c *ReadCall) (resp.Value, error) {
-	a, ok := stringOrNothing(c.View, c.At(1)) // Redis looks at the keys before the options
-	b, also := stringOrNothing(c.View, c.At(2))
-	if !ok || !also {
+	a, hasA := c.View.Lookup(c.At(1)) // Redis looks at the keys before the options
+	b, hasB := c.View.Lookup(c.At(2))
+	if hasA && a.Type != mvcc.String || hasB && b.Type != mvcc.String {
 		return resp.None, errLCSType
 	}
 	o, err := c.lcsOptions()
 	if err != nil {
 		return resp.None, err
 	}
-	text, matches, err := c.View.LCS(a, b)
-	switch {
-	case errors.Is(err, keyspace.ErrLCSTooLarge):
+	if !keyspace.LCSFits(a.Len, b.Len) { // before they are read from disk
 		return resp.None, errLCSMemory
+	}
+	text, matches, err := c.View.LCS(valueOrNothing(c.View, a, hasA), valueOrNothing(c.View, b, hasB))
+	switch {
 	case err != nil:
 		return resp.None, err
 	case o.indexes:
@@ -43,10 +43,12 @@ func lcs(c *ReadCall) (resp.Value, error) {
 	return resp.Bulk(text), nil
 }
 
-// stringOrNothing returns the string at key, which is empty if there is none. It returns false for a key of another type.
-func stringOrNothing(view *keyspace.View, key []byte) ([]byte, bool) {
-	s, _, err := view.String(key)
-	return s, err == nil
+// valueOrNothing returns the value of a string, which is empty if there is none.
+func valueOrNothing(view *keyspace.View, it mvcc.Item, there bool) []byte {
+	if !there {
+		return nil
+	}
+	return view.Value(it)
 }
 
 func (a args) lcsOptions() (o lcsOptions, err error) {

@@ -102,7 +102,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		if err != nil {
 			return err
 		}
-		tx.work.more(len(h))
+		tx.work.more(2 * len(h)) // its registers are read, and raised in the result
 		dense = dense || !h.Sparse()
 		if !union.unite(h) {
 			return ErrHLLCorrupted

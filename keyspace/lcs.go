@@ -24,12 +24,15 @@ func (m Match) Len() int { return m.AEnd - m.AStart + 1 }
 // lcsPairAs is the number of bytes read that a pair of characters counts for, since comparing takes longer than reading.
 const lcsPairAs = 8
 
+// LCSFits reports whether LCS compares strings of these lengths.
+func LCSFits(a, b int) bool { return (int64(a)+1)*(int64(b)+1) <= LCSBytesMax/4 }
+
 // LCS returns a longest common subsequence of two strings, and its stretches from last to first. Long strings are NeedLong.
 func (v *View) LCS(a, b []byte) (text []byte, matches []Match, err error) {
-	pairs := (int64(len(a)) + 1) * (int64(len(b)) + 1)
-	if pairs > LCSBytesMax/4 {
+	if !LCSFits(len(a), len(b)) {
 		return nil, nil, ErrLCSTooLarge
 	}
+	pairs := (int64(len(a)) + 1) * (int64(len(b)) + 1)
 	if pairs > lcsPairsQuick && !v.mayLoad {
 		v.need |= NeedLong
 		return nil, nil, nil

@@ -122,7 +122,8 @@ func (l *List) AtEnd(end End, n int) [][]byte {
 	if end == Right {
 		from = l.Len() - cap(items)
 	}
-	l.now().Ascend(from, func(e *mvcc.Element) bool {
+	l.searched().Ascend(from, func(e *mvcc.Element) bool {
+		l.tx.work.more(stepsOfSort + e.Len()/bytesOfStep) // it is copied, and is part of the reply
 		items = append(items, append([]byte{}, l.value(e)...))
 		return len(items) < cap(items)
 	})

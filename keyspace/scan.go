@@ -10,6 +10,9 @@ import (
 // scanCountMax is how many keys Scan looks at on an event loop. A larger count runs elsewhere.
 const scanCountMax = 1000
 
+// stepsOfItem is what a walk in the order of names takes more for a key than for an element.
+const stepsOfItem = 20
+
 // Keys returns the live keys that match the pattern, in order. If the pattern begins with literal bytes, it looks only at keys that begin with
 // them. The result is valid as long as the view.
 func (v *View) Keys(pattern []byte) [][]byte {
@@ -36,6 +39,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 	var keys [][]byte
 	v.mv.Ascend(v.ks, prefix, func(it mvcc.Item) bool {
 		v.Walked(1)
+		v.work.more(stepsOfItem)
 		if !bytes.HasPrefix(it.Key, prefix) {
 			return false
 		}
@@ -81,6 +85,7 @@ func (v *View) eachWith(prefix []byte, fn func(it *mvcc.Item) bool) {
 		steps := 0
 		v.mv.Ascend(v.ks, from, func(it mvcc.Item) bool {
 			v.Walked(1)
+			v.work.more(stepsOfItem)
 			if !bytes.HasPrefix(it.Key, prefix) || !fn(&it) {
 				return false
 			}

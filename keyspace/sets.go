@@ -155,6 +155,9 @@ func (m *Members) Has(name []byte) bool {
 	}
 	m.work.lookUp(1)
 	m.work.name(name)
+	if m.c.Len() >= longMin { // the tree is deeper, and not in the processor's cache
+		m.work.more(stepsOfLookup)
+	}
 	_, ok := m.c.Lookup(name)
 	return ok
 }

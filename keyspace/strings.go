@@ -179,7 +179,7 @@ func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
 	}
 	a, n := mvcc.Attr{Type: mvcc.String}, int64(0)
 	if ok {
-		if n, ok = ParseInt(tx.Value(it)); !ok {
+		if n, ok = tx.integer(it); !ok {
 			return 0, ErrNotInteger
 		}
 		a.Deadline, a.Lease = it.Deadline, it.Lease
@@ -192,6 +192,14 @@ func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
 	tx.putFound(tx.ks, key, a, strconv.AppendInt(digits[:0], n, 10))
 	tx.Notify(ClassString, "incrby", key)
 	return n, nil
+}
+
+// integer returns the integer that a string is. It does not read a long one from disk.
+func (tx *Tx) integer(it mvcc.Item) (int64, bool) {
+	if it.Len > intBytesMax {
+		return 0, false
+	}
+	return ParseInt(tx.Value(it))
 }
 
 // IncrementFloat adds delta to the number at key, 0 if there is none, with FloatSum, and keeps its deadline. It returns the stored value,
@@ -266,11 +274,14 @@ func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 	it = tx.stretch(key, it, offset+len(part))
 	if tx.splices(&it) {
 		tx.work.more(min(it.Len/8, offset-it.Len)) // after a gap of an eighth of its length, the string moves
+		tx.work.more(2 * stepsOfChange)            // for the row of the part, and the bytes that it overwrites
+		tx.work.inScript(len(part) * stepsOfStoredByte)
 		if tx.Since(SemanticsOfLongStrings) {
 			tx.mv.PatchLong(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
 		} else {
 			tx.mv.Patch(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
 		}
+		tx.loaded.drop(&it)
 		return
 	}
 	b := tx.grown(it, offset+len(part))

@@ -37,15 +37,14 @@ func (m meter) count(steps int) {
 	m.budget.spend(int64(steps))
 }
 
-// twice is count for work that takes about twice the steps that scripts have always paid for it. The budget pays all.
-func (m meter) twice(steps int) {
-	if m.steps != nil {
-		*m.steps += Work(steps)
+// walk counts n elements or keys that are passed. Scripts before SemanticsOfWork paid half of that.
+func (m meter) walk(n int) {
+	if m.budget != nil {
+		n *= 2
 	}
-	m.budget.spend(2 * int64(steps))
+	m.count(n * stepsOfWalk)
 }
 
-func (m meter) walk(n int)     { m.twice(n * stepsOfWalk) }
 func (m meter) lookUp(n int)   { m.count(n * stepsOfLookup) }
 func (m meter) read(bytes int) { m.count(bytes / bytesOfStep) }
 
@@ -53,6 +52,13 @@ func (m meter) read(bytes int) { m.count(bytes / bytesOfStep) }
 func (m meter) more(steps int) {
 	if m.budget != nil && steps > 0 {
 		m.count(steps)
+	}
+}
+
+// inScript is more for the limit of a script alone. The request's budget does not pay.
+func (m meter) inScript(steps int) {
+	if m.budget != nil && m.steps != nil {
+		*m.steps += Work(steps)
 	}
 }
 
@@ -103,9 +109,8 @@ func (v *View) Measures(n int) {
 	const steps = 3 * stepsOfSort
 	if m := v.work; m.budget != nil && n > 0 {
 		m.count(n * steps)
-		if m.budget.owe(n * steps); m.steps != nil {
-			*m.steps += Work(n * steps)
-		}
+		m.budget.owe(n * steps)
+		m.inScript(n * steps)
 	}
 }
 
@@ -118,7 +123,7 @@ func (v *View) loads(bytes int) {
 
 // Steps for a number with a fraction that is read or written exactly.
 const (
-	stepsOfNumber = 450
+	stepsOfNumber = 600
 	stepsOfDigit  = 20
 )
 

@@ -228,7 +228,7 @@ func appendPatchKey(dst []byte, row, rev Revision) []byte {
 
 func (tx *Tx) writePatch(of, rev Revision, offset int, part []byte) {
 	from := len(tx.buf)
-	tx.buf = append(binary.AppendUvarint(tx.buf, uint64(offset)), part...)
+	tx.buf = append(binary.AppendUvarint(roomFor(tx.buf, binary.MaxVarintLen64+len(part)), uint64(offset)), part...)
 	tx.rows = append(roomFor(tx.rows, 1), row{kind: 'p', rev: rev, of: of, from: from, to: len(tx.buf)})
 }
 

@@ -71,6 +71,7 @@ func (u *unpacker) number(size int) uint64 {
 
 func (u *unpacker) value(depth int) lua.Value {
 	u.Charge(stepsPerElement)
+	u.Work(workOfField)
 	switch first := u.take(1)[0]; {
 	case first < 0x80:
 		return lua.Int(int(first))

@@ -23,7 +23,7 @@ const (
 // Steps that the strict rules add.
 const (
 	workOfEscape = 6   // in a string of JSON
-	workOfField  = 10  // in a format of struct
+	workOfField  = 10  // in a format of struct, or a value of MessagePack
 	workOfHash   = 80  // redis.sha1hex
 	workOfLine   = 100 // a line for the log, or a reply that must be one line
 	workOfWord   = 40  // an argument of redis.log or redis.acl_check_cmd

@@ -26,6 +26,7 @@ const (
 const (
 	stepsCommand        = 200
 	bytesOfCommandsStep = 16
+	workOfRefusal       = 100 // in addition for an error, by the strict rules
 )
 
 // Flags of redis.set_repl, which have no effect: every replica runs every script.
@@ -131,7 +132,7 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 	}
 	e.reply = reply.Append(e.reply[:0], e.proto) // copied before anything is charged, since that may pause the script and invalidate the reply
 	if reply.IsError() && e.strict {             // it may repeat a long argument, and is copied for the statistics
-		work += len(e.reply) / bytesPerStep
+		work += workOfRefusal + len(e.reply)/bytesPerStep
 	}
 	if reply.IsError() && raises {
 		c.Charge(work)

@@ -39,7 +39,9 @@ func TestNestedWork(t *testing.T) {
 			"ZRANGE zset 5000 5009, ZREMRANGEBYRANK zset 0 1, ZSCAN zset 0, LTRIM list 0 -2, SCAN 0 COUNT 5, KEYS few, DEL nothing"},
 		{bytes / 16, bytes, "BITCOUNT bits, BITCOUNT bits 0 -1, BITPOS bits 1 10, BITOP NOT to bits, BITOP AND to bits short, COPY bits to REPLACE, DIGEST bits, LCS short short LEN"},
 		{1000, 10_000, "PFCOUNT hll, PFCOUNT hll hll, PFMERGE merged hll"},
-		{10 * (many - 5), 600 * many, "SINTERCARD 2 set set, SUNIONCARD 2 set few, SDIFFCARD 2 set few, SUNIONSTORE to set few, SINTERSTORE to set set, SDIFFSTORE to set few, ZINTERCARD 2 zset set," +
+		{bytes / 8, bytes, "SETRANGE bits 0 " + strings.Repeat("x", bytes/16)},
+		{90 * many, 200 * many, "LMOVEM list list RIGHT RIGHT COUNT 100000 BULK, SDIFFCARD 2 set set"},
+		{20 * (many - 5), 600 * many, "SINTERCARD 2 set set, SUNIONCARD 2 set few, SDIFFCARD 2 set few, SUNIONSTORE to set few, SINTERSTORE to set set, SDIFFSTORE to set few, ZINTERCARD 2 zset set," +
 			"ZUNIONSTORE to 2 zset few, ZINTERSTORE to 2 zset set, ZDIFFSTORE to 2 zset few, ZRANGESTORE to zset 0 -1, LPOS list none, LINSERT list BEFORE none x, LREM list 0 none," +
 			"SORT list LIMIT 0 1, SORT set ALPHA LIMIT 0 1, SORT list BY nosort GET *x LIMIT 0 1, SORT list STORE to, COPY set to REPLACE, COPY list to REPLACE, SSCAN set 0 COUNT 100000 MATCH none," +
 			"DUMP set, ZREMRANGEBYRANK zset 1 -1"},

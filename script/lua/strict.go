@@ -16,7 +16,7 @@ const (
 	workOfText     = 20      // a number that a library takes as a string
 	workOfProbe    = 2       // a look-up among the nodes of a table
 	workOfInvoke   = 8       // a call from a library or of a metamethod
-	workOfLibrary  = 5       // a call of a library function
+	workOfLibrary  = 7       // a call of a library function
 	workOfStretch  = 30      // a call that goes on in the next part of the stack
 	workOfPart     = 200_000 // the first call of a run in a further part of the stack, for the thousands of calls that fill it
 	workOfError    = 300     // raising an error
@@ -27,6 +27,7 @@ const (
 	workOfReplace  = 10      // a position that gsub tries
 	workOfPosition = 2       // one that find, match or gmatch tries
 	workOfInteger  = 8       // writing an integer
+	workOfDigit    = 3       // a byte of a text that is read as a number
 	workOfFloat    = 40      // writing or reading another number of up to 18 digits
 
 	gapsPerStep   = 2  // empty places that a walk over a table passes
@@ -46,7 +47,7 @@ const (
 // The weight of code is the number of its nodes on the longest way through it, without the bodies of its loops.
 const (
 	weightPerStep  = 2
-	weightOfLookup = 2  // in addition to its node
+	weightOfLookup = 5  // in addition to its node
 	weightOfLength = 3  // likewise
 	weightOfCell   = 12 // a captured local is allocated
 	nilsPerWeight  = 4  // registers that are cleared
@@ -119,12 +120,14 @@ func (s *State) ToNumber(v Value) (f float64, ok bool) {
 		return v.float(), v.isNumber()
 	}
 	text := v.str().text
-	f, ok = ParseNumber(text)
 	if len(text) < len("1e309") { // too short to be slow
 		s.Work(workOfInteger)
-	} else {
-		s.Work(ScanSteps(text, f))
+		return ParseNumber(text)
 	}
+	ahead := workOfDigit * len(text)
+	s.Work(ahead)
+	f, ok = ParseNumber(text)
+	s.Work(ScanSteps(text, f) - ahead)
 	return f, ok
 }
 
@@ -150,7 +153,7 @@ func ScanSteps(text string, f float64) int {
 		shortMax  = 15  // bytes
 		digitsMax = 800 // that strconv looks at
 	)
-	steps := workOfInteger + 2*len(text)
+	steps := workOfInteger + workOfDigit*len(text)
 	switch size := math.Abs(f); {
 	case size > 1e300 || size < 1e-300:
 		if strings.ContainsAny(text, "123456789") && strings.Trim(text[:1], "+-.0123456789"+blanks) == "" { // neither 0 nor a word

@@ -234,7 +234,7 @@ func (t *Table) find(key Value) *node {
 	}
 	n := t.home(key)
 	for passed := 0; ; passed++ {
-		t.work(workOfProbe)
+		t.work(2 * workOfProbe)
 		if RawEqual(n.key, key) {
 			t.passed(passed)
 			return n

@@ -60,6 +60,7 @@ const numberLen = 32
 // tableForeach calls a function with each key and its value, until it returns something.
 func tableForeach(c *Call) {
 	t, f := c.Table(1), c.Want(2, KindFunction)
+	c.Work(workOfInvoke + workOfHop)
 	for key := Nil; ; {
 		next, value, ok := t.Next(key)
 		if !ok {
