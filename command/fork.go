@@ -48,7 +48,8 @@ const (
 	stepsOfAccess = 170
 	stepsOfStream = 500 // in addition, for its head, its group and its consumer
 	// stepsSpared is what the change of a counter saves in any case. It is the quickest write on a fork, and a million fit into the default limit.
-	stepsSpared = 170
+	stepsSpared      = 170
+	stepsOfIncrement = 50 // in addition for INCRBY and DECRBY, whose numbers are longer
 )
 
 // discount is what a script on a fork has saved.

@@ -156,6 +156,7 @@ func hScan(c *ReadCall) (resp.Value, error) {
 			list.add(resp.Bulk(h.Value(e)))
 		}
 	}
+	c.View.Seeks()
 	if compact {
 		h.All(show)
 		return scanReply(0, list), nil

@@ -163,6 +163,9 @@ func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	if err == nil {
 		n.short = "" // a script that has begun to write may finish its work
 		n.discount.spared = n.fork != nil && spec.counts()
+		if n.discount.spared && len(argv) > 2 {
+			n.work += stepsOfIncrement
+		}
 	}
 	if err != nil && err != ErrBlocked { // a command that would wait replies at once
 		return ErrorReply(err)

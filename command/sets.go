@@ -230,6 +230,7 @@ func sScan(c *ReadCall) (resp.Value, error) {
 		return resp.Array(), nil
 	}
 	list := c.items(0)
+	c.View.Seeks()
 	next := s.Scan(cursor, o.count, func(name []byte) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
 			list.add(resp.Bulk(name))

@@ -113,6 +113,7 @@ func zScan(c *ReadCall) (resp.Value, error) {
 			list.add(resp.Bulk(scannedScore(score, compact)))
 		}
 	}
+	c.View.Seeks()
 	next := uint64(0)
 	if compact {
 		z.Scores.Ascend(0, func(e *mvcc.Element) bool {

@@ -178,6 +178,7 @@ func (v *View) Random() (key []byte, ok bool) {
 		return nil, false
 	}
 	v.searchKeys()
+	v.Seeks()
 	next := mvcc.RandomCursor(chance.next())
 	for rounds := 0; !ok && rounds < 2; v.pause() { // the first round may begin behind the only live key
 		if v.mv.Err() != nil {

@@ -77,6 +77,9 @@ func (v *View) Walked(n int) { v.work.walk(n) }
 // Replies counts n elements of a reply whose length was not known beforehand. Scripts count their replies themselves.
 func (v *View) Replies(n int) { v.work.budget.spend(int64(n) * stepsOfReply) }
 
+// Seeks counts the search for the place where a scan begins.
+func (v *View) Seeks() { v.work.more(2 * stepsOfSort) }
+
 // Read counts the bytes of a string that were read.
 func (v *View) Read(bytes int) { v.work.read(bytes) }
 

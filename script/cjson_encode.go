@@ -43,6 +43,7 @@ func (w *jsonWriter) value(v lua.Value, depth int) {
 		if depth++; depth > w.settings.encodeDepth || w.onStack+3 > onStack {
 			w.Errorf("Cannot serialise, excessive nesting (%d)", depth)
 		}
+		w.Work(workOfTable)
 		if n := w.arrayLen(v.Table()); n > 0 {
 			w.array(v.Table(), n, depth)
 		} else {

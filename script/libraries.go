@@ -27,7 +27,7 @@ const (
 	workOfHash   = 80  // redis.sha1hex
 	workOfLine   = 100 // a line for the log, or a reply that must be one line
 	workOfWord   = 40  // an argument of redis.log or redis.acl_check_cmd
-	workOfTable  = 30  // a table in a reply, in which the special names are looked up
+	workOfTable  = 30  // a table in a reply, in which the special names are looked up, or in JSON
 )
 
 // onStack is how many values a library function can have on Lua's stack in Redis, with its arguments. Scripts reach this limit when they

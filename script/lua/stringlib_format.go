@@ -135,7 +135,8 @@ func (c *Call) convert(b *Buffer, l layout, verb string, arg int) {
 func (l layout) steps(f float64, verb byte) int {
 	const quickMax = 17 // the highest precision that needs no long arithmetic
 	if verb == 'f' || l.precision > quickMax || l.alternative {
-		return exactSteps(f, max(l.precision, 0))
+		digits := max(l.precision, 0)
+		return exactSteps(f, digits) + digits // which are copied several times
 	}
 	return workOfFloat
 }

@@ -14,7 +14,7 @@ func (t *Table) indexOf(n *node) int {
 func (t *Table) Len() int {
 	n := len(t.array)
 	if n > 0 && t.array[n-1].IsNil() {
-		t.work(bits.Len(uint(n)) / 2)
+		t.work(bits.Len(uint(n)))
 		low := 0 // 0 or a key with a value, while n has none
 		for n-low > 1 {
 			if m := (low + n) / 2; t.array[m-1].IsNil() {

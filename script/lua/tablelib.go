@@ -102,7 +102,7 @@ func tableSetn(c *Call) {
 // tableMaxn returns the largest key that is a number.
 func tableMaxn(c *Call) {
 	t := c.Table(1)
-	c.Work(workOfInvoke)
+	c.Work(2 * workOfInvoke)
 	largest := 0.0
 	for at := 0; ; {
 		key, _, behind := t.from(at)
