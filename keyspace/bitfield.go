@@ -163,9 +163,8 @@ func (tx *Tx) window(it *mvcc.Item, ops []FieldOp, length int) (b []byte, from i
 		from, to = min(from, int(op.Offset/8)), max(to, int((op.Offset+int64(op.Bits)+7)/8))
 	}
 	b = make([]byte, min(to, length)-from)
-	it.Value, it.Cold = tx.Value(*it), false
 	if from < it.Len {
-		copy(b, it.Value[from:])
+		tx.text(*it).Read(b[:min(len(b), it.Len-from)], from)
 	}
 	return b, from
 }

@@ -36,11 +36,11 @@ func (tx *Tx) SetBit(key []byte, offset int64, bit byte) (old byte, err error) {
 	if !ok {
 		it = mvcc.Item{}
 	} else if at < it.Len {
-		it.Value, it.Cold = tx.Value(it), false
-		if old = bitOf(it.Value, offset); old == bit {
+		var one [1]byte
+		tx.text(it).Read(one[:], at)
+		if there, old = one[0], bitOf(one[:], offset%8); old == bit {
 			return old, nil
 		}
-		there = it.Value[at]
 	}
 	if at >= max(it.Len, tx.stringMax()) {
 		return 0, ErrTooLong

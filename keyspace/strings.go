@@ -273,6 +273,9 @@ func (tx *Tx) splices(it *mvcc.Item) bool {
 func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 	it = tx.stretch(key, it, offset+len(part))
 	if tx.splices(&it) {
+		if it.Cold && tx.Fork() != nil { // a fork cannot change it, so it need not copy it
+			panic(mvcc.ErrNoFork)
+		}
 		tx.work.more(min(it.Len/8, offset-it.Len)) // after a gap of an eighth of its length, the string moves
 		tx.work.more(2 * stepsOfChange)            // for the row of the part, and the bytes that it overwrites
 		tx.work.inScript(len(part) * stepsOfStoredByte)
@@ -281,7 +284,6 @@ func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 		} else {
 			tx.mv.Patch(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
 		}
-		tx.loaded.drop(&it)
 		return
 	}
 	b := tx.grown(it, offset+len(part))

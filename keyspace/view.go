@@ -1,8 +1,6 @@
 package keyspace
 
 import (
-	"slices"
-
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -253,13 +251,6 @@ const gappedBytesMax = StringBytesMax + 64<<20
 func (l *loaded) add(it *mvcc.Item, value []byte) {
 	if it.Ref != 0 && len(*l) < loadedMax && (!it.MayHaveGaps() || l.bytes()+int64(len(value)) <= gappedBytesMax) {
 		*l = append(*l, mvcc.Loaded{Ref: it.Ref, Mod: it.Mod, Value: value})
-	}
-}
-
-// drop forgets a value that the store has in memory again.
-func (l *loaded) drop(it *mvcc.Item) {
-	if it.Cold {
-		*l = slices.DeleteFunc(*l, func(v mvcc.Loaded) bool { return v.Ref == it.Ref })
 	}
 }
 

@@ -42,8 +42,10 @@ func (f *Fork) loadString(it *Item) []byte {
 	if f.loaded += it.Len; f.loaded > stringMax {
 		panic(ErrNoFork)
 	}
-	s.whole = s.Sparse()
-	return s.whole
+	whole, gaps := s.sparse()
+	f.real.tellGaps(whole, gaps)
+	s.whole = whole
+	return whole
 }
 
 // isZero reports whether the first page of b has only zeros.

@@ -76,15 +76,21 @@ func (h *HeldValue) Read(dst []byte, at int) {
 
 // Sparse returns a copy whose pages of zeros take no memory.
 func (h *HeldValue) Sparse() []byte {
-	whole := slab.Zeros(h.Len())
+	whole, _ := h.sparse()
+	return whole
+}
+
+// sparse is Sparse, and returns the bytes of those pages too.
+func (h *HeldValue) sparse() (whole []byte, gaps int) {
+	whole, gaps = slab.Zeros(h.Len()), h.Len()
 	var buf [sparsePage]byte
 	for at := 0; at < len(whole); at += sparsePage {
 		page := buf[:min(sparsePage, len(whole)-at)]
 		if h.Read(page, at); !isZero(page) {
-			copy(whole[at:], page)
+			gaps -= copy(whole[at:], page)
 		}
 	}
-	return whole
+	return whole, gaps
 }
 
 func (h *HeldValue) page(number int) []byte {

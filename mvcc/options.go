@@ -17,6 +17,8 @@ type Options struct {
 	// Trouble gets the errors of Pebble's own goroutines, and runs on them. Pebble repeats a flush that found no room, but what is not flushed
 	// is not durable. Nil ignores the errors.
 	Trouble func(error)
+	// Gaps is told about a copy of a long value on Go's heap, of which that many bytes take no memory. It may be nil.
+	Gaps func(value []byte, bytes int)
 	// BeginTable is called before each table is written, on the goroutine that writes it. It may block, for example to delay the next try after
 	// Trouble. If it is nil, nothing waits.
 	BeginTable func()

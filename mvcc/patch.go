@@ -150,6 +150,13 @@ const gapsLeast = 16 << 20
 // MayHaveGaps reports whether the value is long, and may take far less memory than its length when it is loaded.
 func (it *Item) MayHaveGaps() bool { return it.patches != 0 && it.Len >= gapsLeast }
 
+// tellGaps calls Options.Gaps if that many bytes matter.
+func (s *Store) tellGaps(value []byte, bytes int) {
+	if bytes >= gapsLeast && s.o.Gaps != nil {
+		s.o.Gaps(value, bytes)
+	}
+}
+
 // loadInto reads a value into a slot of zeros. That is quicker than to search a loaded value for the few pages that have ones.
 func (s *Store) loadInto(slot []byte, it *Item) {
 	row, err := readRow(s.db, 'v', it.row)
@@ -189,7 +196,7 @@ func (tx *Tx) notePatch(ref uint32, c *cell, at, n int) {
 		old = tx.keep(tx.s.value(c)[at : at+n])
 	}
 	tx.note(undoPatch, ref).element = len(tx.patched)
-	tx.patched = append(tx.patched, patchUndo{at, old, int(c.valueLen), tx.s.patches(c)})
+	tx.patched = append(roomFor(tx.patched, 1), patchUndo{at, old, int(c.valueLen), tx.s.patches(c)})
 }
 
 func (tx *Tx) takeBackPatch(u *undo) {
@@ -251,6 +258,7 @@ func (s *Store) patch(value []byte, it *Item) (_ []byte, err error) {
 	if it.Len > len(value) {
 		longer := slab.Zeros(it.Len)
 		copy(longer, value)
+		s.tellGaps(longer, it.Len-len(value)-int(it.patches)*(sparsePage/patchCost)) // the shortest patch touches a page
 		value = longer
 	}
 	found := uint32(0)

@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"fmt"
-	"slices"
 )
 
 // undo says how to take back one change of the index. Changes are taken back newest first, so each finds the index as it was right after that
@@ -80,7 +79,13 @@ func roomFor[T any](list []T, n int) []T {
 	if len(list)+n <= cap(list) {
 		return list
 	}
-	return slices.Grow(list, max(n, len(list)))
+	return doubled(list, n)
+}
+
+// doubled returns a copy with twice the room, or with room for n more. slices.Grow would write to all of it, and so take its memory at once.
+func doubled[T any](list []T, n int) []T {
+	const least = 16
+	return append(make([]T, 0, len(list)+max(n, len(list), least)), list...)
 }
 
 // Reserve makes room for n changes of elements, or for as many as the allowance permits. It saves time if the number is known beforehand.

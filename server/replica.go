@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 
+	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
@@ -39,6 +40,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			Logger:        pebbleLogger{srv.log, srv.fatal},
 			OpenFiles:     o.OwnFiles / 2,
 			Trouble:       srv.trouble.tell,
+			Gaps:          memory.Gaps,
 			BeginTable:    srv.trouble.pause,
 			Damaged:       srv.damaged(dir),
 			Heavy:         o.Heavy,

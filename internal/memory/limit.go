@@ -3,7 +3,9 @@ package memory
 
 import (
 	"math"
+	"runtime"
 	"runtime/debug"
+	"sync"
 )
 
 // Limit returns how many bytes of memory this process may use. This is the lowest of the machine's memory, the limit of the container or service, and GOMEMLIMIT. Limit
@@ -25,6 +27,31 @@ func Limit() int64 {
 // the data need, which are outside the heap. Limit returns the lower figure afterwards, so call it when the node is open.
 func BoundHeap() {
 	if limit := Limit(); limit > 0 {
-		debug.SetMemoryLimit(limit / 8 * 5)
+		heap.Lock()
+		defer heap.Unlock()
+		heap.bound = limit / 8 * 5
+		debug.SetMemoryLimit(heap.bound + heap.gaps)
+	}
+}
+
+// heap has the parts of the collector's limit, in bytes. The limit belongs to the process.
+var heap struct {
+	sync.Mutex
+	bound int64 // 0 before BoundHeap
+	gaps  int64
+}
+
+// Gaps says that so many bytes of an object take no memory, since nobody writes to them. The collector counts them as used. With a bitmap of
+// 512 MB it would run without a pause on a small machine. So its limit is raised until the object is freed.
+func Gaps(object []byte, bytes int) {
+	addGaps(int64(bytes))
+	runtime.AddCleanup(&object[0], addGaps, -int64(bytes))
+}
+
+func addGaps(bytes int64) {
+	heap.Lock()
+	defer heap.Unlock()
+	if heap.gaps += bytes; heap.bound > 0 {
+		debug.SetMemoryLimit(heap.bound + heap.gaps)
 	}
 }

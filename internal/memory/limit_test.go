@@ -1,0 +1,36 @@
+package memory
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+)
+
+// TestGaps: the collector's limit is higher while an object with gaps lives.
+func TestGaps(t *testing.T) {
+	const limit, bound, gaps = 800 << 20, 500 << 20, 1 << 20
+	before := debug.SetMemoryLimit(limit)
+	defer func() {
+		heap.Lock()
+		defer heap.Unlock()
+		heap.bound = 0
+		debug.SetMemoryLimit(before)
+	}()
+	if Limit() != limit {
+		t.Skip("this machine has less memory than the test assumes")
+	}
+	BoundHeap()
+	object := make([]byte, 2*gaps)
+	Gaps(object, gaps)
+	runtime.GC()
+	if got := debug.SetMemoryLimit(-1); got != bound+gaps {
+		t.Errorf("the limit is %d while the object lives, want %d", got, bound+gaps)
+	}
+	runtime.KeepAlive(object)
+	for end := time.Now().Add(time.Minute); debug.SetMemoryLimit(-1) != bound; runtime.GC() {
+		if time.Now().After(end) {
+			t.Fatalf("the limit stays at %d, want %d", debug.SetMemoryLimit(-1), bound)
+		}
+	}
+}
