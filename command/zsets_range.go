@@ -302,6 +302,7 @@ func countRange(c *ReadCall, r zRangeSpec) (resp.Value, error) {
 	if !ok {
 		return resp.Int(0), err
 	}
+	c.View.Seeks()
 	from, to := r.ranks(z)
 	return resp.Int(int64(to - from)), nil
 }

@@ -173,13 +173,13 @@ func (o *SetOptions) holds(it mvcc.Item, exists bool) bool {
 
 // Increment adds delta to the integer at key, 0 if there is none, and keeps its deadline.
 func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
-	it, ok, err := tx.str(key)
-	if err != nil {
-		return 0, err
-	}
+	var it mvcc.Item
 	a, n := mvcc.Attr{Type: mvcc.String}, int64(0)
-	if ok {
-		if n, ok = tx.integer(it); !ok {
+	if ok := tx.find(&it, tx.ks, key); ok {
+		if it.Type != mvcc.String {
+			return 0, ErrWrongType
+		}
+		if n, ok = tx.integer(&it); !ok {
 			return 0, ErrNotInteger
 		}
 		a.Deadline, a.Lease = it.Deadline, it.Lease
@@ -195,11 +195,14 @@ func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
 }
 
 // integer returns the integer that a string is. It does not read a long one from disk.
-func (tx *Tx) integer(it mvcc.Item) (int64, bool) {
-	if it.Len > intBytesMax {
+func (tx *Tx) integer(it *mvcc.Item) (int64, bool) {
+	switch {
+	case it.Len > intBytesMax:
 		return 0, false
+	case it.Cold:
+		return ParseInt(tx.Value(*it))
 	}
-	return ParseInt(tx.Value(it))
+	return ParseInt(it.Value)
 }
 
 // IncrementFloat adds delta to the number at key, 0 if there is none, with FloatSum, and keeps its deadline. It returns the stored value,

@@ -137,7 +137,7 @@ func (tx *Tx) IncrementWithin(key []byte, s IntStep, l Life) (n, added int64, er
 		return 0, 0, err
 	}
 	if there {
-		if n, there = tx.integer(it); !there {
+		if n, there = tx.integer(&it); !there {
 			return 0, 0, ErrNotInteger
 		}
 	}

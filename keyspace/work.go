@@ -77,7 +77,7 @@ func (v *View) Walked(n int) { v.work.walk(n) }
 // Replies counts n elements of a reply whose length was not known beforehand. Scripts count their replies themselves.
 func (v *View) Replies(n int) { v.work.budget.spend(int64(n) * stepsOfReply) }
 
-// Seeks counts the search for the place where a scan begins.
+// Seeks counts the search for the place where a scan or a range begins.
 func (v *View) Seeks() { v.work.more(2 * stepsOfSort) }
 
 // Read counts the bytes of a string that were read.

@@ -145,6 +145,14 @@ func (v Value) IsError() bool { return v.kind == kindError }
 // IsNull reports whether v is a null or a null array.
 func (v Value) IsNull() bool { return v.kind == kindNull || v.kind == kindNullArray }
 
+// Integer returns the number of an integer reply. It returns false for any other reply.
+func (v Value) Integer() (int64, bool) {
+	if v.kind != kindInt {
+		return 0, false
+	}
+	return v.num, true
+}
+
 // IsNone reports whether v is the absence of a reply.
 func (v Value) IsNone() bool { return v.kind == kindNone }
 

@@ -100,6 +100,9 @@ func (e *Engine) addProtectedCall() {
 	}, pcall))
 }
 
+// A reply that is closer to 0 than shortInteger has too few bytes to cost a step. So it need not be encoded.
+const shortInteger = 100_000_000_000
+
 // call is redis.call, or redis.pcall if raises is false, which returns errors instead of raising them.
 func (e *Engine) call(c *lua.Call, raises bool) {
 	fail := func(text string) {
@@ -126,6 +129,11 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 	work := e.commands.Work()
 	if e.run.Discount != nil {
 		work = e.run.Discount(stepsCommand + work)
+	}
+	if n, ok := reply.Integer(); ok && -shortInteger < n && n < shortInteger {
+		c.Charge(work)
+		c.Return(lua.Number(float64(n)))
+		return
 	}
 	if e.strict && reply.Longer(buffersKeepMax) {
 		e.roomForReply(c, reply)
