@@ -68,14 +68,6 @@ func (f *Forest) freeNode(n *node) {
 	f.grown -= nodeSize(n.kids == nil)
 }
 
-func (n *node) get(i int) kid {
-	k := kid{leaf: n.leaf[i], count: n.count[i], major: n.major[i]}
-	if n.kids != nil {
-		k.node = n.kids[i]
-	}
-	return k
-}
-
 func (n *node) set(i int, k kid) {
 	n.total += k.count - n.count[i]
 	n.leaf[i], n.count[i], n.major[i] = k.leaf, k.count, k.major
@@ -113,12 +105,20 @@ func (n *node) remove(i int) {
 
 // move appends the children of another node from one on.
 func (n *node) move(from *node, i int) {
-	for j := i; j < int(from.n); j++ {
-		n.insert(int(n.n), from.get(j))
+	at, end, moved := int(n.n), int(from.n), uint32(0)
+	copy(n.leaf[at:], from.leaf[i:end])
+	copy(n.count[at:], from.count[i:end])
+	copy(n.major[at:], from.major[i:end])
+	if n.kids != nil {
+		copy(n.kids[at:], from.kids[i:end])
+		clear(from.kids[i:end])
 	}
-	for int(from.n) > i {
-		from.remove(int(from.n) - 1)
+	for j := i; j < end; j++ {
+		moved += from.count[j]
+		from.leaf[j], from.count[j], from.major[j] = 0, 0, noMajor
 	}
+	n.n, n.total = n.n+int32(end-i), n.total+moved
+	from.n, from.total = int32(i), from.total-moved
 }
 
 // slotOf returns the child that a place is below: the last one whose first entry is not behind the place, or the first child.
