@@ -10,12 +10,16 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
+// stepsOfDumpedEntry is what a script pays for an entry that is copied and packed again.
+const stepsOfDumpedEntry = 300
+
 // dumped returns the stream in the form for dumps and files of Redis. Its strings alias the store.
 func (c *StreamContent) dumped() *rdb.StreamValue {
 	d := &rdb.StreamValue{
 		Last: rdb.StreamID(c.LastID()), First: rdb.StreamID(c.FirstID()),
 		MaxDeleted: rdb.StreamID(c.Deleted()), Added: c.Added(),
 	}
+	c.view.work.inScript(c.Len() * stepsOfDumpedEntry)
 	c.view.UnlockedFor(c.Len(), func() { d.Entries = make([]rdb.Entry, 0, c.Len()) })
 	c.Range(StreamID{}, StreamIDMax(), c.Len(), false, func(e *StreamEntry) {
 		d.Entries = append(d.Entries, rdb.Entry{ID: rdb.StreamID(e.ID), Pairs: slices.Clone(e.Pairs)})

@@ -128,6 +128,8 @@ func (v *View) loads(bytes int) {
 const (
 	stepsOfNumber = 600
 	stepsOfDigit  = 20
+
+	digitsOfHundreds = 50 // an exponent of some hundreds takes as long as so many digits
 )
 
 // Numbers counts texts that may be such numbers. One with a long exponent stands for thousands of digits.
@@ -136,6 +138,8 @@ func (tx *Tx) Numbers(texts ...[]byte) {
 		digits := min(len(b), floatBytesMax)
 		if e := bytes.IndexAny(b[:digits], "eEpP"); e > 0 && b[0] <= '9' && len(b)-e > len("e-99") {
 			digits = floatBytesMax
+		} else if e > 0 && len(b)-e == len("e308") && b[e+1] >= '0' {
+			digits += digitsOfHundreds
 		}
 		tx.work.more(stepsOfNumber + digits*stepsOfDigit)
 	}
