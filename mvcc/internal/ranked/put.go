@@ -135,17 +135,17 @@ func (f *Forest) hang(p *path, k kid) *node {
 }
 
 // split adds a child to a full node, and returns the second of the two nodes that it becomes. They are halves, but at the edges of the tree the node
-// that is left behind stays full.
+// that is left behind stays nearly full. The other gets two children, so it outlives an entry that comes and goes there.
 func (f *Forest) split(n *node, at int, k kid, edge edges) *node {
 	cut := fan / 2
 	if edge.last && at == fan {
-		cut = fan
+		cut = fan - 1
 	} else if edge.first && at == 1 {
 		cut = 1
 	}
 	right := f.newNode(n.kids == nil)
 	right.move(n, cut)
-	if at >= cut {
+	if at > cut {
 		right.insert(at-cut, k)
 	} else {
 		n.insert(at, k)

@@ -288,6 +288,23 @@ func TestEndsLeaveFullLeaves(t *testing.T) {
 	}
 }
 
+// TestEdgeSplitsOnce: an entry that comes and goes at an end of a tree makes no new node each time, however full the tree is.
+func TestEdgeSplitsOnce(t *testing.T) {
+	for name, step := range map[string]uint64{"append": 1, "prepend": ^uint64(0)} {
+		f, r := newWorld(true).f, Make(Placed)
+		e := Entry{Major: 1 << 63, Value: make([]byte, 200)}
+		for n := range 20_000 {
+			e.Major += step
+			f.Put(&r, &e)
+			nodes := f.nodes
+			if f.Delete(&r, e.Major, nil); f.nodes != nodes && n > fan {
+				t.Fatalf("%s: entry %d takes a node with it", name, n)
+			}
+			f.Put(&r, &e)
+		}
+	}
+}
+
 func TestQueueStaysSmall(t *testing.T) {
 	w := newWorld(false)
 	w.add(Make(Placed), &model{layout: Placed})
