@@ -45,10 +45,11 @@ func (s *Spec) BeginOn(f *keyspace.Fork, argv [][]byte) {
 const (
 	forkShare = 8
 	// stepsOfAccess is what finding a key and an element takes beyond the steps that a script pays for them in apply.
-	stepsOfAccess = 170
+	stepsOfAccess = 120
+	accessShare   = 4   // beside that, each step takes a quarter longer on a fork
 	stepsOfStream = 500 // in addition, for its head, its group and its consumer
 	// stepsSpared is what the change of a counter saves in any case. It is the quickest write on a fork, and a million fit into the default limit.
-	stepsSpared      = 170
+	stepsSpared      = 174
 	stepsOfIncrement = 50 // in addition for INCRBY and DECRBY, whose numbers are longer
 )
 
@@ -70,7 +71,7 @@ func (n *Nested) discounted(steps int) int {
 	if d.spared {
 		steps, d.spared = max(steps-stepsSpared, least), false
 	} else {
-		steps += stepsOfAccess
+		steps += stepsOfAccess + steps/accessShare
 	}
 	saves := max(min(int64(steps-least), n.Tx.Budget().Limit()-d.limit-d.saved), 0)
 	d.saved += saves

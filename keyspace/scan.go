@@ -150,6 +150,7 @@ func (v *View) scan(cursor uint64, count int, fn func(mvcc.Item)) (next uint64) 
 	if v.replicated {
 		return v.mv.ScanReplicated(v.ks, cursor, count, func(it mvcc.Item) {
 			v.work.more(stepsOfLookup) // the order of hashes passes all over the memory
+			v.work.inScript(stepsOfLookup / 2)
 			fn(it)
 		})
 	}
@@ -171,6 +172,7 @@ func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 	if len(prefix) == 0 {
 		return false
 	}
+	v.work.inScript(4 * stepsOfSort) // the prefix is searched twice among all names
 	left := count
 	if v.eachWith(prefix, func(*mvcc.Item) bool { left--; return left >= 0 }); left < 0 {
 		return false

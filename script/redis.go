@@ -149,9 +149,12 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 	c.Charge(work + len(e.reply)/bytesOfCommandsStep)
 	c.HoldAll()
 	c.Return(e.fromReply(c))
-	if len(e.reply) > buffersKeepMax {
-		c.Work(len(e.reply) / bytesPerStep) // it was copied to new memory several times
+	switch n := len(e.reply); {
+	case n > buffersKeepMax:
+		c.Work(n / bytesPerStep) // it was copied to new memory several times
 		e.reply = nil
+	case n > shortReplyMax:
+		c.Work(n / bytesPerStep / 2) // only its strings took new memory
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 // TestNestedWork: a command that a script calls counts for what it goes through, not for how large its keys are.
 func TestNestedWork(t *testing.T) {
-	const many, bytes = 10_000, 1 << 20
+	const some, many, bytes = 100, 10_000, 1 << 20
 	r := scripted(t)
 	steps := 0
 	r.o.Table = command.NewTable(append(command.Families(), []command.Spec{{Name: "COUNTED", Arity: command.AtLeast(2), Write: func(c *command.WriteCall) (resp.Value, error) {
@@ -30,6 +30,9 @@ func TestNestedWork(t *testing.T) {
 	for _, line := range []string{set, "SADD|few|1m|2m", zset, list, fmt.Sprint("SETBIT|bits|", 8*bytes-1, "|1"), "SET|short|" + strings.Repeat("ab", 500), "PFADD|hll|a"} {
 		r.says(line, "...")
 	}
+	for i := range some {
+		r.says(fmt.Sprint("XADD|stream|", i+1, "|f|v"), "...")
+	}
 	for _, c := range []struct {
 		least, most int
 		commands    string
@@ -38,6 +41,9 @@ func TestNestedWork(t *testing.T) {
 			"SINTERCARD 2 set few, SINTERCARD 2 set set LIMIT 1, ZINTERCARD 2 zset few, SISMEMBER set 5m, SRANDMEMBER set, SSCAN set 0 COUNT 5, ZCOUNT zset -inf +inf," +
 			"ZRANGE zset 5000 5009, ZREMRANGEBYRANK zset 0 1, ZSCAN zset 0, LTRIM list 0 -2, SCAN 0 COUNT 5, KEYS few, DEL nothing"},
 		{bytes / 16, bytes, "BITCOUNT bits, BITCOUNT bits 0 -1, BITPOS bits 1 10, BITOP NOT to bits, BITOP AND to bits short, COPY bits to REPLACE, DIGEST bits, LCS short short LEN"},
+		{500, 1000, "SCAN 0 MATCH sh* COUNT 1"},
+		{2000, 10_000, "HINCRBYFLOAT hash f 1e300"},
+		{100 * some, 1000 * some, "DUMP stream"},
 		{1000, 10_000, "PFCOUNT hll, PFCOUNT hll hll, PFMERGE merged hll"},
 		{bytes / 8, bytes, "SETRANGE bits 0 " + strings.Repeat("x", bytes/16)},
 		{90 * many, 200 * many, "LMOVEM list list RIGHT RIGHT COUNT 100000 BULK, SDIFFCARD 2 set set"},

@@ -71,6 +71,6 @@ func fitted(b []byte) string {
 func (s *State) NewPart(text string) Value {
 	s.Charge(stepsNewString + len(text)/bytesPerStep)
 	s.Grow(bytesString + len(text))
-	s.fresh(len(text))
+	s.copies(len(text))
 	return newString(strings.Clone(text))
 }

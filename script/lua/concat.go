@@ -49,12 +49,12 @@ func (c *Call) join(values []Value) Value {
 		if v.isString() {
 			size += len(v.str().text)
 		} else {
-			c.Work(FormatSteps(v.float()))
+			c.Work(workOfText + FormatSteps(v.float()))
 			size += numberBytesMax
 		}
 	}
 	c.Grow(size)
-	c.fresh(size)
+	c.copies(size)
 	c.fresh(size / 4) // a longer one keeps the collector waiting while it is copied
 	b := make([]byte, 0, size)
 	for _, v := range values {

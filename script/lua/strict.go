@@ -13,13 +13,13 @@ const (
 	workOfHop      = 3       // a table on the way of __index or __newindex
 	workOfFarHop   = 8       // in addition, for each one behind the first few
 	workOfVisit    = 50      // an element for which a library calls a function
-	workOfText     = 20      // a number that a library takes as a string
+	workOfText     = 30      // a number that is used as a string
 	workOfProbe    = 2       // a look-up among the nodes of a table
 	workOfInvoke   = 8       // a call from a library or of a metamethod
-	workOfLibrary  = 7       // a call of a library function
+	workOfLibrary  = 11      // a call of a library function
 	workOfStretch  = 30      // a call that goes on in the next part of the stack
 	workOfPart     = 200_000 // the first call of a run in a further part of the stack, for the thousands of calls that fill it
-	workOfError    = 300     // raising an error
+	workOfError    = 360     // raising an error
 	workOfUnwind   = 10      // each nested Go call that an error ends
 	workOfThread   = 3200    // starting a coroutine
 	workOfSwitch   = 40      // going into a coroutine and back
@@ -85,6 +85,12 @@ func (s *State) fresh(bytes int) {
 	if bytes > bytesPooled {
 		s.Work((min(bytes, bytesCached)-bytesPooled)/bytesPerStep + max(bytes-bytesCached, 0)/freshPerStep)
 	}
+}
+
+// copies is fresh for a string that is only copied from others. That is so quick that the collector takes as long, also for a short one.
+func (s *State) copies(bytes int) {
+	s.Work(min(bytes, bytesPooled) / bytesPerStep * 3 / 2)
+	s.fresh(bytes)
 }
 
 // hop charges for a table on the way of __index or __newindex, after so many others.

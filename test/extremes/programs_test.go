@@ -13,7 +13,7 @@ import (
 // In programGrammar, <name> stands for one of the lines of that name. The values are the strings s and z, which are equal, the table t, the
 // list of arguments a and the number n. A program makes only those that its operation uses.
 var programGrammar = map[string][]string{
-	"bytes": {"1e5", "1e6", "4e6", "2e7", "5e7"},
+	"bytes": {"300", "6e3", "1e5", "1e6", "4e6", "2e7", "5e7"},
 	"count": {"2^12", "2^17", "2^19"},
 	"piece": {"'x'", "'1'", "'.'", "' '", "'a()'", "'%a'", "'%0'", "'[1],'", "'\\1'", "'x?'"},
 	"s":     {"rep(<piece>,<bytes>)"},
