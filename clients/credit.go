@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
@@ -43,15 +44,31 @@ func (l *loop) credit(s *Session) {
 	if st.client != "" {
 		st.body = sm.AppendClient(st.body, name)
 	}
-	st.client = name
+	st.client, st.names = name, append(st.names, namedOps{len(st.ops), name})
+}
+
+// namedOps has the name of the client that sent the staged ops from one on.
+type namedOps struct {
+	first  int
+	client string
+}
+
+// clientOf returns the name of the client that sent a staged op, or "".
+func (st *stage) clientOf(op int) string {
+	for _, n := range slices.Backward(st.names) {
+		if n.first <= op {
+			return n.client
+		}
+	}
+	return ""
 }
 
 // creditFirst appends a client's name to a batch, for the first request among the staged ops [from, to), and returns the batch's body.
 func (st *stage) creditFirst(batch *replica.Batch[*sm.Local], from, to int) []byte {
 	for i := from; i < to; i++ {
-		if st.ops[i].op.Kind == sm.OpRequest {
-			body := batch.Local.Credit(batch.Body, st.ops[i].client)
-			batch.Local.Credited(st.ops[to-1].client)
+		if st.ops[i].Kind == sm.OpRequest {
+			body := batch.Local.Credit(batch.Body, st.clientOf(i))
+			batch.Local.Credited(st.clientOf(to - 1))
 			return body
 		}
 	}

@@ -205,7 +205,7 @@ func (s *Session) goOn() resp.Value {
 	s.waiting = s.db != x.db && len(x.guards) > 0
 	s.executed = append(s.executed, executed{x.queued, x.bytes, s.waiting, x.db})
 	if s.large.way == large.Beside {
-		op := sm.LocalOp{Slots: slots(x.ops), Patient: true}
+		op := sm.LocalOp{Ready: slots(x.ops), Patient: true}
 		s.keepsOp(&op)
 		s.stageBeside(sm.AppendMulti(nil, x.guards, x.ops), op)
 		return resp.None
@@ -213,7 +213,7 @@ func (s *Session) goOn() resp.Value {
 	s.beginRequest()
 	s.loop.stage.body = sm.AppendMulti(s.loop.stage.body, x.guards, x.ops)
 	op := s.loop.stageOp(sm.OpRequest, s.owner(), s.proto)
-	op.Slots, op.Patient = slots(x.ops), true
+	op.Ready, op.Patient = slots(x.ops), true
 	s.keepsOp(op)
 	s.loop.stage.claim = s.svc.writer.Claim(s.loop.stage.claim, x.growth)
 	s.pendingWrites++

@@ -85,14 +85,14 @@ func (l *loop) deliver(d *delivery) {
 }
 
 func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
-	if s.closed || !d.err.IsNone() || mute && !op.Late {
+	if s.closed || !d.err.IsNone() || mute && op.Late == nil {
 		op.DropKept()
 	}
 	if op.Large != nil {
 		s.deliverLarge(op, reply, d, mute)
 		return
 	}
-	if op.Late && d.err.IsNone() {
+	if op.Late != nil && d.err.IsNone() {
 		s.putOff(op, mute)
 		return
 	}
@@ -109,7 +109,7 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 	if !d.err.IsNone() {
 		reply = d.err.Append(nil, s.proto)
 		if op.Kind == sm.OpReply {
-			reply = op.Raw
+			reply = op.Ready[0]
 		}
 	} else if op.Spec != nil {
 		l.accountWrite(s, op, len(reply) > 0 && reply[0] == '-')
@@ -165,7 +165,7 @@ func (s *Session) putOff(op *sm.LocalOp, mute bool) {
 }
 
 func (s *Session) lateRead(op *sm.LocalOp, mute bool) readOp {
-	late := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, quiet: op.Discreet, late: op.Place, kept: op.Kept}
+	late := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, quiet: op.Discreet, late: op.Late.Place, kept: op.Late.Kept}
 	return detach(&late)
 }
 

@@ -18,17 +18,13 @@ const stageBytesMax = 512 << 10
 // stage gathers the writes of one turn of the loop for the open batch. So the batcher's lock is taken once a turn, and a pipeline stays in one batch.
 type stage struct {
 	body   []byte
-	ops    []stagedOp
+	ops    []sm.LocalOp
+	ends   []int         // of each op's request in body; the same as that of the op before if it has none
 	client string        // of the last request: see credit
+	names  []namedOps    // in order
 	local  sm.Local      // arena for arguments
 	armed  bool          // there is something to commit when the turn ends
 	claim  *commit.Claim // how much the turn's writes may add to the data; nil without a limit
-}
-
-type stagedOp struct {
-	op     sm.LocalOp
-	end    int    // of the op's request in body; the same as that of the op before if it has none
-	client string // name of the client that sent it
 }
 
 // stageOp adds an op for the last request in the stage's body, and returns it for the caller to complete. The pointer is valid until the next call. An op is
@@ -37,9 +33,9 @@ func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.Local
 	st := &l.stage
 	st.ops = slices.Grow(st.ops, 1)[:len(st.ops)+1] // zero, as commitStage has left it
 	last := &st.ops[len(st.ops)-1]
-	last.op.Kind, last.op.Owner, last.op.Proto, last.end, last.client = kind, owner, proto, len(st.body), st.client
-	st.armed = true
-	return &last.op
+	last.Kind, last.Owner, last.Proto = kind, owner, proto
+	st.ends, st.armed = append(st.ends, len(st.body)), true
+	return last
 }
 
 // stageCommand adds a session's write.
@@ -78,7 +74,7 @@ func (s *Session) stageRead(e *entry, args [][]byte) {
 
 // rideReply adds a ready reply, which keeps its place behind pending writes.
 func (svc *Service) rideReply(s *Session, v resp.Value) {
-	s.loop.stageOp(sm.OpReply, s, s.proto).Raw = v.Append(nil, s.proto)
+	s.loop.stageOp(sm.OpReply, s, s.proto).Ready = [][]byte{v.Append(nil, s.proto)}
 	s.pendingWrites++
 }
 
@@ -91,7 +87,7 @@ func (l *loop) commitStage() {
 	room := l.svc.writer.MakeRoom(grown, len(st.ops))
 	for from < len(st.ops) {
 		to, start := from, l.stageStart(from)
-		for to < len(st.ops) && (to == from || st.ops[to].op.Again || st.ops[to].end-start <= stageBytesMax) { // a client that is served by a write stays behind it
+		for to < len(st.ops) && (to == from || st.ops[to].Again || st.ends[to]-start <= stageBytesMax) { // a client that is served by a write stays behind it
 			to++
 		}
 		var last *commit.Claim
@@ -103,7 +99,7 @@ func (l *loop) commitStage() {
 	}
 	st.claim, st.client = nil, ""
 	clear(st.ops)
-	st.ops = st.ops[:0]
+	st.ops, st.ends, st.names = st.ops[:0], st.ends[:0], st.names[:0]
 	if st.body = st.body[:0]; cap(st.body) > arenaKeepMax {
 		st.body = nil
 	}
@@ -114,27 +110,27 @@ func (l *loop) stageStart(i int) int {
 	if i == 0 {
 		return 0
 	}
-	return l.stage.ops[i-1].end
+	return l.stage.ends[i-1]
 }
 
 // commitOps hands over some of the ops. In front of them it puts room, which frees memory for them. Behind them it puts c, which learns their fate; c may be
 // nil.
 func (l *loop) commitOps(from, to int, room commit.Front, c *commit.Claim) {
 	st := &l.stage
-	body := st.body[l.stageStart(from):st.ops[to-1].end]
+	body := st.body[l.stageStart(from):st.ends[to-1]]
 	batch := l.svc.writer.Open(len(body), room)
 	batch.Body = append(st.creditFirst(batch, from, to), body...)
 	writes := 0
 	for i := from; i < to; i++ {
-		op := &st.ops[i].op
+		op := &st.ops[i]
 		if op.Args != nil { // of a read, or for the slow log
 			op.Args = batch.Local.CopyArgs(op.Args)
 		}
 		if op.Kind == sm.OpRequest {
 			writes++
 		}
-		batch.Local.Ops = append(batch.Local.Ops, *op)
 	}
+	batch.Local.Ops = append(batch.Local.Ops, st.ops[from:to]...)
 	batch.Requests += writes
 	batch.Riders += to - from - writes
 	l.svc.writer.Done(batch, c)

@@ -149,9 +149,9 @@ func (x *execution) riders() {
 		}
 		switch op := &l.Ops[x.next]; {
 		case op.Kind == OpReply:
-			l.Out = append(l.Out, op.Raw...)
+			l.Out = append(l.Out, op.Ready[0]...)
 		case len(l.Out) > ridersBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
-			op.Late, op.Place = true, Place{x.space.Store.View().Revision(), x.m.state.logTime}
+			op.Late = &LateRead{Place: Place{x.space.Store.View().Revision(), x.m.state.logTime}}
 		default:
 			l.Out = x.ride(op).Append(l.Out, op.Proto)
 		}
@@ -168,7 +168,7 @@ func (x *execution) ride(op *LocalOp) resp.Value {
 	x.read.Reset(op.Args, &x.view, op.Proto)
 	v, kept := x.readOrKeep(op.Spec, op)
 	if kept != nil {
-		op.Late, op.Kept = true, kept
+		op.Late = &LateRead{Kept: kept}
 	}
 	return v
 }

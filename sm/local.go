@@ -35,36 +35,40 @@ type Local struct {
 	client string // of the requests that are appended next: see Credit
 }
 
-// LocalOp is an operation that a client waits for. It gets one reply.
+// LocalOp is an operation that a client waits for. It gets one reply. A batch has thousands, and they pass through the caches of two
+// processors. So an op is kept small, and what a plain write needs comes first.
 type LocalOp struct {
 	Owner any // the receiver of the reply, such as a session. Only the server uses it
+	Spec  *command.Spec
 	Proto resp.Protocol
 	Kind  OpKind
 
-	Told  int32 // how many changes of the request the caches know of already. Only the server uses it
-	Cache any   // the cache in which the client keeps replies, or nil: see Options.Cached
+	Again    bool // OpRequest: a command that waits is tried again
+	Patient  bool // OpRead, or OpRequest of a MULTI: the owner runs long reads itself, or calls DropKept
+	Discreet bool // OpRead: see keyspace.View
+	Blocked  bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 
-	Again   bool // OpRequest: a command that waits is tried again
-	Patient bool // OpRead, or OpRequest of a MULTI: the owner runs long reads itself, or calls DropKept
-	Late    bool // set by the Machine: this OpRead was put off, since it is long or the replies of the batch are
-	Blocked bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
-
-	// OpRead runs Spec.Read on the state at its place, with the store's lock held, so it must be short. Args must be made by CopyArgs.
-	Discreet bool // see keyspace.View
-	DB       uint32
-	Seed     uint64 // of the view's random numbers
-	Spec     *command.Spec
-	Args     [][]byte
-
-	Raw   []byte     // OpReply: the encoded reply; see Copy
-	Slots [][]byte   // OpRequest of a MULTI: the encoded replies of its slots, in order
+	End   int        // set by the Machine: where this op's reply ends in Out
+	Rev   uint64     // set by the Machine: the main revision the request took, 0 for none
+	Late  *LateRead  // set by the Machine: this OpRead was put off, since it is long or the replies of the batch are
 	Long  *LongReply // set by the Machine: the beginning of a long reply to a MULTI; Out has its end. Nil: Out has all of it
 	Large *Large     // OpRequest: nil unless the request is large
 
-	End   int                // set by the Machine: where this op's reply ends in Out
-	Rev   uint64             // set by the Machine: the main revision the request took, 0 for none
-	Place Place              // set by the Machine if Late: where the server runs the read,
-	Kept  *keyspace.KeptKeys // or the keys on which it runs
+	Cache any   // the cache in which the client keeps replies, or nil: see Options.Cached
+	Told  int32 // how many changes of the request the caches know of already. Only the server uses it
+
+	// OpRead runs Spec.Read on the state at its place, with the store's lock held, so it must be short. Args must be made by CopyArgs.
+	DB   uint32
+	Seed uint64 // of the view's random numbers
+	Args [][]byte
+
+	Ready [][]byte // encoded replies that the server has made: the one of an OpReply, or those of the slots of a MULTI, in order
+}
+
+// LateRead says on which state the server runs a read that was put off. It has one of the two.
+type LateRead struct {
+	Place Place
+	Kept  *keyspace.KeptKeys
 }
 
 // LongReply is the beginning of a reply, in order. The server may keep the pieces.

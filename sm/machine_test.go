@@ -52,7 +52,7 @@ func TestRepliesAreAsIfRunInOrder(t *testing.T) {
 	r.ride(&b, "SHOW a")
 	b.command("PUT a 1")
 	r.ride(&b, "SHOW a")
-	b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpReply, Raw: []byte("+PONG\r\n")})
+	b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpReply, Ready: [][]byte{[]byte("+PONG\r\n")}})
 	b.command("PUT a 2").command("SHOW a").command("DROP a").command("DROP a")
 	r.ride(&b, "SHOW a")
 	got := strings.Join(r.run(&b), " ")
@@ -82,12 +82,12 @@ func TestReadsThatAreLate(t *testing.T) {
 	var got []string
 	for i := range b.local.Ops {
 		op := &b.local.Ops[i]
-		if !op.Late {
+		if op.Late == nil {
 			got = append(got, "now")
 			continue
 		}
 		r.m.RLock()
-		view, err := r.m.Behind(op.DB, op.Place)
+		view, err := r.m.Behind(op.DB, op.Late.Place)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +139,7 @@ func TestReplicasWithoutReplies(t *testing.T) {
 	for i := range 20 {
 		var b batch
 		b.command("COUNT a").command("SHOW a").command("BREAK a x").command(fmt.Sprint("PUT k", i, " v 100")).command("FAIL b").command("BREAKREAD")
-		b.add(AppendMulti(b.body, nil, []Op{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {Raw: []byte("+OK\r\n")}}), LocalOp{Slots: [][]byte{[]byte("+OK\r\n")}})
+		b.add(AppendMulti(b.body, nil, []Op{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {Raw: []byte("+OK\r\n")}}), LocalOp{Ready: [][]byte{[]byte("+OK\r\n")}})
 		one.now, two.now = one.now+60, two.now+60
 		h := two.header(b.count)
 		h.Seed = uint64(i)

@@ -108,8 +108,8 @@ func (x *execution) queued(tx *keyspace.Tx, op *LocalOp, run bool) error {
 
 // slot appends a reply that the server has made.
 func (x *execution) slot(op *LocalOp, i int) {
-	if i >= len(op.Slots) {
-		panic(fmt.Sprintf("sm: a MULTI block of batch %d has more slots than the %d replies it came with", x.h.Number, len(op.Slots)))
+	if i >= len(op.Ready) {
+		panic(fmt.Sprintf("sm: a MULTI block of batch %d has more slots than the %d replies it came with", x.h.Number, len(op.Ready)))
 	}
-	x.local.Out = append(x.local.Out, op.Slots[i]...)
+	x.local.Out = append(x.local.Out, op.Ready[i]...)
 }

@@ -55,17 +55,19 @@ func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 		}
 		kept.Budget = x.late
 		x.read.Budget.Add(keyspace.KeepingSteps(len(spec.Keys.Positions(nil, x.args))))
-		x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(x.args), Late: true, Kept: kept}
+		x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(x.args), Late: &LateRead{Kept: kept}}
 	}
 	return v
 }
 
 // DropKept releases the keys of the op's reads that were put off, if nobody will run them.
 func (op *LocalOp) DropKept() {
-	op.Kept.Drop()
+	if op.Late != nil {
+		op.Late.Kept.Drop()
+	}
 	if op.Long != nil {
 		for _, read := range op.Long.Reads {
-			read.Kept.Drop()
+			read.DropKept()
 		}
 	}
 }

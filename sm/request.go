@@ -40,7 +40,7 @@ const (
 type Guard = keyspace.Guard
 
 // Op is one command of a MULTI block. If Raw is not nil, the server has made the reply already. Then the entry has only a slot for it, and
-// LocalOp.Slots has the reply.
+// LocalOp.Ready has the reply.
 type Op struct {
 	DB   uint32
 	Args [][]byte

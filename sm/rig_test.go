@@ -263,7 +263,7 @@ func (r *rig) multi(guards []Guard, lines ...string) string {
 		ops = append(ops, Op{Args: words(line)})
 	}
 	b := &batch{}
-	b.add(AppendMulti(nil, guards, ops), LocalOp{Slots: slots})
+	b.add(AppendMulti(nil, guards, ops), LocalOp{Ready: slots})
 	return r.run(b)[0]
 }
 

@@ -68,7 +68,7 @@ func TestPutOffReadsShareSteps(t *testing.T) {
 	defer r.m.RUnlock()
 	for i := range len(long.Pieces) {
 		if read := long.Reads[i]; read != nil {
-			view, _ := r.m.Space().Resume(read.Kept)
+			view, _ := r.m.Space().Resume(read.Late.Kept)
 			var call command.ReadCall
 			call.Reset(read.Args, &view, resp.RESP2)
 			if r.m.RunRead(&call, read.Spec).IsError() {
