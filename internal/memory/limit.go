@@ -42,10 +42,13 @@ var heap struct {
 }
 
 // Gaps says that so many bytes of an object take no memory, since nobody writes to them. The collector counts them as used. With a bitmap of
-// 512 MB it would run without a pause on a small machine. So its limit is raised until the object is freed.
+// 512 MB it would run without a pause on a small machine. So its limit is raised while the object is in use. The object must be a whole
+// allocation.
+//
+// A finalizer lowers the limit before the gaps can be used again. A cleanup would run only after that, when they may take memory.
 func Gaps(object []byte, bytes int) {
 	addGaps(int64(bytes))
-	runtime.AddCleanup(&object[0], addGaps, -int64(bytes))
+	runtime.SetFinalizer(&object[0], func(*byte) { addGaps(-int64(bytes)) })
 }
 
 func addGaps(bytes int64) {

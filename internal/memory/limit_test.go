@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// TestGaps: the collector's limit is higher while an object with gaps lives.
+// TestGaps: the collector's limit is higher while an object with gaps lives, and falls before the object is freed.
 func TestGaps(t *testing.T) {
-	const limit, bound, gaps = 800 << 20, 500 << 20, 1 << 20
+	const limit, bound, gaps = 800 << 20, 500 << 20, 32 << 20
 	before := debug.SetMemoryLimit(limit)
 	defer func() {
 		heap.Lock()
@@ -28,7 +28,12 @@ func TestGaps(t *testing.T) {
 		t.Errorf("the limit is %d while the object lives, want %d", got, bound+gaps)
 	}
 	runtime.KeepAlive(object)
-	for end := time.Now().Add(time.Minute); debug.SetMemoryLimit(-1) != bound; runtime.GC() {
+	runtime.GC()
+	var stats runtime.MemStats
+	if runtime.ReadMemStats(&stats); stats.HeapAlloc < gaps {
+		t.Error("the object was freed before the limit could fall")
+	}
+	for end := time.Now().Add(time.Minute); debug.SetMemoryLimit(-1) != bound; runtime.Gosched() {
 		if time.Now().After(end) {
 			t.Fatalf("the limit stays at %d, want %d", debug.SetMemoryLimit(-1), bound)
 		}
