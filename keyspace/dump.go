@@ -56,7 +56,12 @@ func (v *View) Dump(key []byte) (payload []byte, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	v.Unlocked(func() { payload = rdb.AppendDump(nil, d) })
+	dumper, _ := v.space.dumpers.Get().(*rdb.Dumper)
+	if dumper == nil {
+		dumper = new(rdb.Dumper)
+	}
+	v.Unlocked(func() { payload = dumper.Append(nil, d) })
+	v.space.dumpers.Put(dumper)
 	return payload, true
 }
 

@@ -4,6 +4,7 @@ package keyspace
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/keyspace/internal/origins"
@@ -36,6 +37,8 @@ type Space struct {
 	Expired uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
 	Dropped uint64 // collections deleted, likewise. Compaction frees their elements later
 	Evicted uint64 // and those evicted for maxmemory
+
+	dumpers sync.Pool // of *rdb.Dumper
 
 	Uses *Uses // of keys, as this node counts them; nil means Redis' defaults
 

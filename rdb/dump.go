@@ -36,13 +36,25 @@ const footerBytes = 2 + 8
 // AppendDump appends the payload that DUMP replies for v. If hashes and sets are in the same order, it equals the payload of Redis 7.0 with default
 // settings, byte for byte. Redis 7.0 has no hashes with deadlines; they are written as Redis 7.4 does. v must meet the conditions in the comments of
 // Value.
-func AppendDump(dst []byte, v *Value) []byte { return appendDump(dst, v, encoder{}) }
+func AppendDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encoder{}) }
+
+// Dumper keeps the table of the compression from one payload to the next. Making it takes far longer than a short payload. The zero value is
+// ready for use, by one goroutine at a time.
+type Dumper struct{ lzf lzf }
+
+// Append is AppendDump.
+func (d *Dumper) Append(dst []byte, v *Value) []byte {
+	e := encoder{lzf: d.lzf}
+	dst = appendDump(dst, v, &e)
+	d.lzf.table, d.lzf.base = e.lzf.table, e.lzf.base
+	return dst
+}
 
 // AppendPlainDump is AppendDump without compression, for a payload that is read again soon: compression takes many times as long as the rest.
 // A stream that has a StreamOnce is written as Redis 8.6 does.
-func AppendPlainDump(dst []byte, v *Value) []byte { return appendDump(dst, v, encoder{plain: true}) }
+func AppendPlainDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encoder{plain: true}) }
 
-func appendDump(dst []byte, v *Value, e encoder) []byte {
+func appendDump(dst []byte, v *Value, e *encoder) []byte {
 	start := len(dst)
 	e.dst = append(dst, byte(kindOf(v)))
 	e.value(v)

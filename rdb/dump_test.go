@@ -123,6 +123,22 @@ func TestNumbersAgainstRedis(t *testing.T) {
 	}
 }
 
+// TestDumper: payloads do not depend on those before, and the table is made once.
+func TestDumper(t *testing.T) {
+	var d Dumper
+	r := rand.New(rand.NewPCG(1, 1))
+	v := &Value{Type: String}
+	for range 200 {
+		v.String = bytes.Repeat(fmt.Append(nil, r.IntN(1000)), 30+r.IntN(100))
+		if got, want := d.Append(nil, v), AppendDump(nil, v); !bytes.Equal(got, want) {
+			t.Fatalf("%s gives %q, want %q", v.String, got, want)
+		}
+	}
+	if kept, fresh := testing.AllocsPerRun(5, func() { d.Append(nil, v) }), testing.AllocsPerRun(5, func() { AppendDump(nil, v) }); kept >= fresh {
+		t.Errorf("%v allocations, and %v without a Dumper", kept, fresh)
+	}
+}
+
 func TestChecksum(t *testing.T) {
 	if got := checksum(checksum(0, []byte("1234")), []byte("56789")); got != 0xe9c6d914c4b8d9ca {
 		t.Errorf("the checksum of 123456789 is %#x", got)
