@@ -114,6 +114,8 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 		if spec.Group == streamGroup {
 			n.work += stepsOfStream
 		}
+	} else if n.strict && !spec.Forks(argv) { // such a command keeps a long script in apply, where it would not pay for this otherwise
+		n.work += stepsOfAccess
 	}
 	if !spec.ReadsOnly(argv) {
 		return n.change(spec, argv, p)

@@ -72,8 +72,14 @@ func (s *Stream) SetOnce(seconds, most uint64) {
 	s.putOnce(&o)
 }
 
+// bytesHashedOfStep is for SHA-256 on a processor without instructions for it.
+const bytesHashedOfStep = 2
+
 // ContentID returns an id made from an entry's content, for producers that give none. Equal fields and values have equal ids.
 func (s *Stream) ContentID(producer []byte, pairs [][]byte) []byte {
+	for _, b := range pairs {
+		s.tx.work.more(len(b) / bytesHashedOfStep)
+	}
 	first := firstContentID(pairs)
 	if _, remembered := s.Remembered(producer, first); remembered || !s.tx.Since(SemanticsOfRedis8) {
 		return first

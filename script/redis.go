@@ -26,7 +26,7 @@ const (
 const (
 	stepsCommand        = 200
 	bytesOfCommandsStep = 16
-	workOfRefusal       = 100 // in addition for an error, by the strict rules
+	workOfRefusal       = 160 // in addition for an error, by the strict rules
 )
 
 // Flags of redis.set_repl, which have no effect: every replica runs every script.

@@ -45,6 +45,7 @@ func TestNestedWork(t *testing.T) {
 		{2000, 10_000, "HINCRBYFLOAT hash f 1e300"},
 		{100 * some, 1000 * some, "DUMP stream"},
 		{1000, 10_000, "PFCOUNT hll, PFCOUNT hll hll, PFMERGE merged hll"},
+		{bytes / 2, bytes, "XADD once IDMPAUTO producer * f " + strings.Repeat("x", bytes)},
 		{bytes / 8, bytes, "SETRANGE bits 0 " + strings.Repeat("x", bytes/16)},
 		{90 * many, 200 * many, "LMOVEM list list RIGHT RIGHT COUNT 100000 BULK, SDIFFCARD 2 set set"},
 		{20 * (many - 5), 600 * many, "SINTERCARD 2 set set, SUNIONCARD 2 set few, SDIFFCARD 2 set few, SUNIONSTORE to set few, SINTERSTORE to set set, SDIFFSTORE to set few, ZINTERCARD 2 zset set," +
@@ -59,7 +60,7 @@ func TestNestedWork(t *testing.T) {
 				t.Errorf("%s: %q", line, got)
 			}
 			if steps < c.least || steps > c.most {
-				t.Errorf("%s took %d steps, want %d to %d", line, steps, c.least, c.most)
+				t.Errorf("%.99s took %d steps, want %d to %d", line, steps, c.least, c.most)
 			}
 		}
 	}
