@@ -206,8 +206,14 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 		}
 		return resp.None, endedScript(err)
 	}
+	if budget != nil && v.IsError() {
+		budget.Made(copiesOfError * int64(len(v.Text())))
+	}
 	return v, nil
 }
+
+// copiesOfError is how often the text of an error is copied after the script that did not catch it has ended.
+const copiesOfError = 3
 
 // start runs the script. Kill can find it if it only reads, or runs on a fork.
 func (s *Scripting) start(e *nested, r *script.Run) (resp.Value, error) {

@@ -33,6 +33,17 @@ func TestStoringAgainIsRefused(t *testing.T) {
 	}
 }
 
+// TestErrorsOfScriptsCountSteps: a block pays for the long errors with which its scripts end, and not for those that they catch.
+func TestErrorsOfScriptsCountSteps(t *testing.T) {
+	r := newWorkRig(t, NewestSemantics)
+	r.do(" CONFIG request-steps-max 1000000")
+	for script, refused := range map[string]bool{"pcall(error,('x'):rep(1e5))": false, "error(('x'):rep(1e5))": true} {
+		if got := r.multi(nil, slices.Repeat([]string{"EVAL " + script + " 0"}, 9)...); strings.HasSuffix(got, tooSlow) != refused {
+			t.Errorf("%s ends with %q", script, got[max(len(got)-40, 0):])
+		}
+	}
+}
+
 // TestPendingEntriesCountSteps: a block that delivers the same entries again and again pays for the runs that it reads and writes.
 func TestPendingEntriesCountSteps(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
