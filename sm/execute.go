@@ -149,7 +149,9 @@ func (x *execution) riders() {
 		}
 		switch op := &l.Ops[x.next]; {
 		case op.Kind == OpReply:
-			l.Out = append(l.Out, op.Ready[0]...)
+			for _, reply := range op.Ready {
+				l.Out = append(l.Out, reply...)
+			}
 		case len(l.Out) > ridersBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
 			op.Late = &LateRead{Place: Place{x.space.Store.View().Revision(), x.m.state.logTime}}
 		default:

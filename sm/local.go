@@ -62,7 +62,7 @@ type LocalOp struct {
 	Seed uint64 // of the view's random numbers
 	Args [][]byte
 
-	Ready [][]byte // encoded replies that the server has made: the one of an OpReply, or those of the slots of a MULTI, in order
+	Ready [][]byte // encoded replies that the server has made: that of an OpReply if a client waits for it, or those of the slots of a MULTI, in order
 }
 
 // LateRead says on which state the server runs a read that was put off. It has one of the two.
