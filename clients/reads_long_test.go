@@ -50,7 +50,7 @@ func dialPlain(t *testing.T, node *testNode) *wire.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Deadline(time.Now().Add(5 * time.Minute))
+	c.Deadline(time.Now().Add(talk.WholeTest))
 	t.Cleanup(func() { c.Close() })
 	return c
 }

@@ -44,7 +44,7 @@ func (p *primary) expect(psync string) *replicaConn {
 		p.t.Fatal(err)
 	}
 	p.t.Cleanup(func() { conn.Close() })
-	conn.SetDeadline(time.Now().Add(time.Minute))
+	conn.SetDeadline(time.Now().Add(talk.WholeTest))
 	r := &replicaConn{p.t, conn, bufio.NewReader(conn)}
 	for {
 		switch said := r.hear(); {

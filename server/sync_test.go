@@ -32,7 +32,7 @@ func askCopy(t *testing.T, addr string, lines ...string) (client net.Conn, in *b
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { client.Close() })
-	client.SetDeadline(time.Now().Add(time.Minute))
+	client.SetDeadline(time.Now().Add(talk.WholeTest))
 	fmt.Fprintf(client, "%s\r\n", strings.Join(lines, "\r\n"))
 	in = bufio.NewReader(client)
 	for {
@@ -176,7 +176,6 @@ func TestCopyIsLoadedByRedis(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c := n.wire(t)
-	c.Deadline(time.Now().Add(time.Minute))
 	fill(t, c.Conn)
 	want := walk(t, c.Conn)
 	file := copyOf(t, n.addr, "REPLCONF capa eof", "REPLCONF rdb-only 1", "SYNC")

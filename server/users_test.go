@@ -19,7 +19,7 @@ func (n *groupNode) as(t *testing.T, user, password string) *wire.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.Deadline(time.Now().Add(talk.Patience))
+	c.Deadline(time.Now().Add(talk.WholeTest))
 	if r, err := c.Do("AUTH", user, password); err != nil {
 		t.Fatalf("AUTH %s: %s, %v", user, r, err)
 	}

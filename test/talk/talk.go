@@ -20,6 +20,9 @@ import (
 // Patience is the time after which something counts as hanging. A busy machine takes its time.
 const Patience = time.Minute
 
+// WholeTest is Patience for all that a test does with one connection. Under the race detector that may be minutes of work.
+const WholeTest = 5 * Patience
+
 // Configure returns the configuration of a node with a directory and a port of its own. options are as on the command line; a file may be the first.
 func Configure(t *testing.T, options ...string) (set *conf.Set, address string) {
 	t.Helper()
@@ -116,7 +119,7 @@ func DialWire(t *testing.T, address string) *Wire {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.Deadline(time.Now().Add(5 * Patience)) // for all that the test does with it
+	c.Deadline(time.Now().Add(WholeTest))
 	return &Wire{t, c}
 }
 
