@@ -1,9 +1,7 @@
 package command
 
 import (
-	"cmp"
 	"math"
-	"slices"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -79,51 +77,41 @@ func radiusStores(at int) func(argv [][]byte) bool {
 const searchedCells = 18
 
 // places returns the matches, sorted and limited to the count.
-func (q *geoQuery) places() []keyspace.Location {
+func (q *geoQuery) places() (s keyspace.Search, list []keyspace.Location) {
 	if !q.exists {
-		return nil
+		return s, nil
 	}
-	limit := int64(0)
-	if q.any {
-		limit = q.count
-	} else if q.count > 0 && q.sort == 0 {
-		q.sort = 1
+	s = keyspace.Search{Area: q.area(), Order: q.sort, Count: q.count, Any: q.any}
+	if q.count > 0 && !q.any && q.sort == 0 {
+		s.Order = 1
 	}
-	list := keyspace.Near(q.z, q.area(), limit)
+	list, found := s.Candidates(q.z)
 	q.view.Computes(searchedCells)
-	q.view.Measures(len(list))
-	if q.sort != 0 {
-		q.view.Apart(func() {
-			slices.SortFunc(list, func(a, b keyspace.Location) int {
-				return cmp.Or(q.sort*cmp.Compare(a.Distance, b.Distance), a.Found-b.Found)
-			})
-		})
-	}
-	if q.count > 0 && q.count < int64(len(list)) {
-		list = list[:q.count]
-	}
+	q.view.Measures(found)
+	q.view.Apart(func() { list = s.Best(list) })
 	if q.withPoint {
 		q.view.Computes(2 * len(list)) // each coordinate has 17 decimals
 	}
-	return list
+	return s, list
 }
 
 // show returns the reply of a search. If owned is true, the reply has copies of the names.
 func (q *geoQuery) show(list items, p resp.Protocol, owned bool) resp.Value {
-	for _, at := range q.places() {
+	s, places := q.places()
+	for _, at := range places {
 		name := at.Name
 		if owned {
 			name = append([]byte{}, name...)
 		}
 		one := append(make([]resp.Value, 0, 4), resp.Bulk(name))
 		if q.withDistance {
-			one = append(one, distance(q.unit.Of(at.Distance)))
+			one = append(one, distance(s.Area.Shown(at.At(), at.Distance)))
 		}
 		if q.withHash {
 			one = append(one, resp.Int(truncated(at.Score)))
 		}
 		if q.withPoint {
-			one = append(one, coordinates(at.At, p))
+			one = append(one, coordinates(at.At(), p))
 		}
 		if len(one) == 1 {
 			list.add(one[0])
@@ -177,10 +165,11 @@ func geoWrite(c *WriteCall, key int, form geoForm, event string) (resp.Value, er
 	if q.exists {
 		view.Walked(keyspace.Nearby(q.z, q.area()))
 	}
-	var list []keyspace.Scored
-	for _, at := range q.places() {
+	s, places := q.places()
+	list := make([]keyspace.Scored, 0, len(places))
+	for _, at := range places {
 		if q.storeDistances {
-			at.Score = q.unit.Of(at.Distance)
+			at.Score = q.unit.Of(s.Measure(&at))
 		}
 		list = append(list, at.Scored)
 	}

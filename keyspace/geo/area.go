@@ -28,15 +28,18 @@ func Box(center Point, width, height float64, unit Unit) Area {
 // Unit returns the unit in which the lengths of the area are given, and in which distances are reported.
 func (a *Area) Unit() Unit { return a.unit }
 
-// Contains reports whether a point is in the area, and if so how far it is from the middle, in meters.
-func (a *Area) Contains(p Point) (distance float64, ok bool) {
+// Contains reports whether a point is in the area, and if so about how far it is from the middle. Only the estimate differs between machines.
+func (a *Area) Contains(p Point) (Estimate, bool) {
 	if !a.box {
-		most := a.radius * float64(a.unit)
-		if roughDistance(a.center, p) > most*(1+roughly)+roughly {
+		most, rough := a.radius*float64(a.unit), roughDistance(a.center, p)
+		if rough > most*(1+roughly)+roughly {
 			return 0, false
 		}
-		distance = Distance(a.center, p)
-		return distance, distance <= most
+		if rough < estimateMax && Estimate(rough).Below(Estimate(most)) {
+			return Estimate(rough), true
+		}
+		distance := a.Distance(p)
+		return Estimate(distance), distance <= most
 	}
 	if northward(p, a.center) > a.height*float64(a.unit)/2 {
 		return 0, false
@@ -45,19 +48,22 @@ func (a *Area) Contains(p Point) (distance float64, ok bool) {
 	if rough := roughDistance(p, middle); rough > most*(1+roughly)+roughly || rough >= most*(1-roughly)-roughly && Distance(p, middle) > most {
 		return 0, false
 	}
-	return Distance(a.center, p), true
+	if rough := roughDistance(a.center, p); rough < estimateMax {
+		return Estimate(rough), true
+	}
+	return Estimate(a.Distance(p)), true
 }
 
-// roughly is larger than any error of roughDistance, both as a part of the distance and in meters. So a point that is inside or outside by
-// more than that is so on every machine.
-const roughly = 1e-3
+// Distance returns how far a point is from the middle, in meters.
+func (a *Area) Distance(p Point) float64 { return Distance(a.center, p) }
 
-// roughDistance is Distance in the machine's own arithmetic, some ten times faster.
-func roughDistance(a, b Point) float64 {
-	v := math.Sin((radians(b.Longitude) - radians(a.Longitude)) / 2)
-	from, to := radians(a.Latitude), radians(b.Latitude)
-	u := math.Sin((to - from) / 2)
-	return 2 * earthRadius * math.Asin(min(math.Sqrt(u*u+math.Cos(from)*math.Cos(to)*v*v), 1))
+// Shown returns a number of units that AppendDistance writes as it would the distance of p. e is the estimate of Contains.
+func (a *Area) Shown(p Point, e Estimate) float64 {
+	units := a.unit.Of(float64(e))
+	if rounded(units*(1-estimateError)) == rounded(units*(1+estimateError)) && e < estimateMax {
+		return units
+	}
+	return a.unit.Of(a.Distance(p))
 }
 
 // bounds returns the corners of the area as Redis estimates them. The longitudes are those at the side nearer to the pole, where degrees are shorter.

@@ -36,15 +36,19 @@ func ParseUnit(name []byte) (Unit, bool) {
 // Of returns a length in meters in this unit.
 func (u Unit) Of(meters float64) float64 { return meters / float64(u) }
 
+// partsOfUnit gives distances four decimals.
+const partsOfUnit = 10_000
+
+func rounded(d float64) int64 { return int64(math.RoundToEven(float64(d * partsOfUnit))) }
+
 // AppendDistance returns a distance as replies have it, with four decimals.
 func AppendDistance(dst []byte, d float64) []byte {
-	const decimals = 10_000
-	n := int64(math.RoundToEven(float64(d * decimals)))
+	n := rounded(d)
 	if n < 0 {
 		dst, n = append(dst, '-'), -n
 	}
-	dst = append(strconv.AppendInt(dst, n/decimals, 10), '.')
-	part := strconv.AppendInt(make([]byte, 0, 5), decimals+n%decimals, 10)
+	dst = append(strconv.AppendInt(dst, n/partsOfUnit, 10), '.')
+	part := strconv.AppendInt(make([]byte, 0, 5), partsOfUnit+n%partsOfUnit, 10)
 	return append(dst, part[1:]...)
 }
 

@@ -29,7 +29,7 @@ func TestSicily(t *testing.T) {
 		t.Errorf("they are %s mi apart", got)
 	}
 	area := Circle(Point{15, 37}, 200, Kilometers)
-	if d, ok := area.Contains(a); !ok || string(AppendDistance(nil, area.Unit().Of(d))) != "190.4424" {
+	if d, ok := area.Contains(a); !ok || string(AppendDistance(nil, area.Shown(a, d))) != "190.4424" {
 		t.Errorf("Palermo is %g m from the middle, %t", d, ok)
 	}
 	area = Circle(Point{15, 37}, 190.4423, Kilometers)
@@ -83,5 +83,37 @@ func TestAreaIsCovered(t *testing.T) {
 		if found > 1 || in && found == 0 {
 			t.Errorf("%v is in %d ranges of %+v", p, found, area)
 		}
+	}
+}
+
+// TestEstimates: an estimate is far within its bound, and decides and shows what the exact distance would.
+func TestEstimates(t *testing.T) {
+	chance, worst := rand.New(rand.NewPCG(7, 8)), 0.0
+	for i := range 100_000 {
+		center := Point{(chance.Float64() - 0.5) * 2 * LongitudeMax, (chance.Float64() - 0.5) * 2 * LatitudeMax}
+		from := center
+		if i%4 == 0 { // on the other side of the earth
+			from = Point{center.Longitude - math.Copysign(180, center.Longitude), -center.Latitude}
+		}
+		off := func() float64 { return chance.NormFloat64() * math.Exp(5-chance.Float64()*20) }
+		p := At(float64(Point{math.Remainder(from.Longitude+off(), 360), between(from.Latitude+off(), LatitudeMax)}.Score()))
+		want := Distance(center, p)
+		for _, radius := range []float64{math.Nextafter(want, 0), want, 2 * want} {
+			area := Circle(center, radius, Meters)
+			e, in := area.Contains(p)
+			if in != (want <= radius) {
+				t.Fatalf("%v, at %v, is in %+v: %v", p, want, area, in)
+			}
+			if !in {
+				continue
+			}
+			if got := area.Shown(p, e); rounded(got) != rounded(want) {
+				t.Fatalf("%v in %+v is shown at %v, want %v", p, area, got, want)
+			}
+			worst = max(worst, math.Abs(float64(e)-want)/want)
+		}
+	}
+	if !(worst > 0 && worst < estimateError/100) {
+		t.Errorf("the largest error of an estimate is %g", worst)
 	}
 }
