@@ -133,9 +133,12 @@ func (m *messages) sendBatch(batch *pb.MessageBatch) error {
 	return err
 }
 
-// Close closes the connection.
+// Close closes the connection. TLS writes then, so Close first shuts out a sender that has found the connection already.
 func (m *messages) Close() {
 	m.direct.forget(m.peer, m)
+	m.mu.Lock()
+	m.broken = true
+	m.mu.Unlock()
 	m.close()
 }
 

@@ -3,6 +3,7 @@ package raftwire
 import (
 	"bytes"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -80,6 +81,22 @@ func TestMessagesAreSentDirectly(t *testing.T) {
 				t.Error("a snapshot was sent as a message")
 			}
 		})
+	}
+}
+
+// TestCloseBesideSend: a sender may have found the connection just before it is closed. TLS writes when it closes, so they must not overlap.
+func TestCloseBesideSend(t *testing.T) {
+	ca := certs.NewAuthority(t)
+	a, b := open(t, member(t, ca, "127.0.0.1", ca)), open(t, member(t, ca, "127.0.0.1", ca))
+	c := connect(t, a, b)
+	sendBoth(t, a, c, numbered(0, 10))
+	var sender sync.WaitGroup
+	sender.Go(func() { c.try(new(numbered(1, 10))) })
+	c.Close()
+	sender.Wait()
+	before := a.out.Load()
+	if c.try(new(numbered(2, 10))) || a.out.Load() != before {
+		t.Error("a closed connection has taken a message")
 	}
 }
 
