@@ -217,9 +217,10 @@ func TestMonitorThatNeverReads(t *testing.T) {
 	c, m := n.dial(t), n.wire(t)
 	m.Send("MONITOR")
 	m.Want("+ OK")
-	echo := "ECHO " + strings.Repeat("x", line)
+	w, long := n.wire(t), strings.Repeat("x", line)
 	for range 2 * unsentMax / line {
-		c.Say(echo)
+		w.Send("EXISTS", long)
+		w.Want(": 0")
 	}
 	if kept := c.Field("clients", "client_recent_max_output_buffer"); kept > unsentMax+2*line {
 		t.Errorf("%d bytes are kept for a monitor that reads nothing", kept)

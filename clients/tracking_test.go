@@ -88,12 +88,16 @@ func (c *cachingClient) reads(way int, key string) (take func() string) {
 // TestCachesAreTold: whatever way a client reads while others write, it keeps no old value: a message that a key has changed comes behind the reply with the value from before.
 func TestCachesAreTold(t *testing.T) {
 	t.Parallel()
+	rounds := 150
+	if testing.Short() {
+		rounds = 30
+	}
 	for _, threads := range []string{"1", "3"} {
 		t.Run(threads+" loops", func(t *testing.T) {
 			n := startNode(t, "--io-threads", threads)
 			c, writer := n.caching(t), n.wire(t)
 			rng := rand.New(rand.NewPCG(1, 1))
-			for round := range 150 {
+			for round := range rounds {
 				written := make(chan error)
 				go func() { written <- writeSome(writer, round) }()
 				c.readSome(rng)

@@ -259,8 +259,12 @@ func TestBoundOfSmallKeys(t *testing.T) {
 func TestLowerBound(t *testing.T) {
 	t.Parallel()
 	c := startNode(t, "--maxmemory-policy", "allkeys-lru").dial(t)
-	for i := range 2000 {
-		c.Say(fmt.Sprintf("SET key:%d %0500d", i, i))
+	for from := 0; from < 2000; from += 20 {
+		line := "MSET"
+		for i := from; i < from+20; i++ {
+			line += fmt.Sprintf(" key:%d %0500d", i, i)
+		}
+		c.Want(line, "OK")
 	}
 	half := c.bounded() / 2
 	c.Say("CONFIG SET maxmemory " + strconv.FormatInt(half, 10))
