@@ -25,7 +25,7 @@ type Fork struct {
 func (s *Space) Fork(o mvcc.ForkOptions, now int64, seed uint64, stop func() bool) *Fork {
 	own := &Space{
 		Leases: lease.NewTable(), Databases: s.Databases, due: newDeadlines(), fields: newFieldDeadlines(),
-		semantics: s.semantics, limits: s.limits, bounds: s.bounds, scriptLimits: s.scriptLimits, micros: s.micros,
+		semantics: s.semantics, config: maps.Clone(s.config), limits: s.limits, bounds: s.bounds, scriptLimits: s.scriptLimits, micros: s.micros,
 		slots: s.slots, foreign: s.foreign, texts: s.texts, users: users{lines: maps.Clone(s.users.lines)},
 		classes: s.classes, hearing: true, // other nodes may have subscribers
 	}

@@ -98,10 +98,14 @@ func (m *Machine) forkOnce(j *Job, refused *refusals, estimate int64, seed uint6
 	f := &Fork{job: j.ID}
 	if m.Follows() || m.Beside(func(real *keyspace.Space) error {
 		real.Store.RLock()
-		f.keys = real.Fork(mvcc.ForkOptions{Few: j.Few, Changes: max(j.Few, j.arguments)}, m.LogTime(), seed, stop)
+		now := m.LogTime()
+		f.keys = real.Fork(mvcc.ForkOptions{Few: j.Few, Changes: max(j.Few, j.arguments)}, now, seed, stop)
 		real.Store.RUnlock()
 		defer f.keys.Detach()
-		f.keys.Tx.CountFrom(min(estimate, wallMax))
+		// The job's own entries have set log time, unless that is catching up. A later time would make a time to live of 0 end in the future.
+		if estimate > now+clockStepMax {
+			f.keys.Tx.CountFrom(min(estimate, wallMax))
+		}
 		return f.run(m, j, refused)
 	}) != nil {
 		f.Close()

@@ -59,7 +59,7 @@ func (r *forkRig) prepare(request []byte) *Fork {
 		return nil
 	}
 	r.propose(AppendHold(nil, j.ID, keys), nil)
-	f := r.m.Fork(j, r.now, r.seed, func() bool { return false })
+	f := r.m.Fork(j, r.now+2, r.seed, func() bool { return false }) // the clock has gone on since the last entry
 	if f != nil {
 		r.forks, r.drafts = r.forks+1, r.drafts+len(f.drafts)
 		for part := range f.Parts(50) {
@@ -154,6 +154,25 @@ func TestLawForks(t *testing.T) {
 			t.Errorf("another member has %s, want %s", member.summary(), got.summary())
 		}
 	})
+}
+
+// A fork obeys the group's directives, and a time to live of 0 ends a key at once there too.
+func TestForkHasDirectivesAndTime(t *testing.T) {
+	for _, c := range [][2]string{
+		{" CONFIG hll-sparse-max-bytes 0", "redis.call('PFADD','p','a') return redis.call('STRLEN','p')"},
+		{" CONFIG set-max-intset-entries 1", "redis.call('SADD','s',1,2) return 1"},
+		{"SET k v", "redis.call('EXPIRE','k',0) return redis.call('LPUSH','k','a')"},
+		{"SET k v", "redis.call('PEXPIRE','k',500) return redis.call('PTTL','k')"},
+		{"HSET h f v", "return redis.call('HEXPIRE','h',0,'FIELDS',1,'f')"},
+	} {
+		want, got := newForkRig(newReplica(t), c[0]), newForkRig(newReplica(t), c[0])
+		script := op{args: []string{"EVAL", c[1], "0"}}
+		request := AppendCommand(nil, 0, script.bytes())
+		reply, _ := want.propose(request, nil)
+		if other := got.beside(request, false); other != reply || got.forks != 1 || got.versions(0) != want.versions(0) {
+			t.Errorf("%s = %q on %d forks, want %q\n%swant\n%s", c, other, got.forks, reply, got.versions(0), want.versions(0))
+		}
+	}
 }
 
 func TestResultNeedsWhatItRead(t *testing.T) {
