@@ -65,7 +65,7 @@ func (s *Session) noteCommand(log *diagnostics.CommandLog, e *entry, args [][]by
 		args = bytes.Split([]byte(e.name), []byte("|"))
 	}
 	log.Note(diagnostics.LoggedCommand{
-		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args),
+		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args), More: s.large.droppedArgs(e),
 		Client: s.info.remote, Name: loaded(s.info.name.Load(), ""),
 	})
 }

@@ -42,6 +42,14 @@ func (st *largeState) waits(pendingWrites int) bool {
 	return st.alone || st.held
 }
 
+// droppedArgs returns how many arguments of a command its job has not kept, or 0 if the command is no job.
+func (st *largeState) droppedArgs(e *entry) int {
+	if st.job == nil || st.job.op.Spec != e.Spec {
+		return 0
+	}
+	return st.job.dropped
+}
+
 // waitsForLarge chooses the way of a command, and reports whether it has to wait first.
 func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	st, few := &s.large, s.svc.limits.Load().Few
@@ -130,10 +138,11 @@ func (s *Session) beginRequest() {
 
 // largeJob is a session's pending write while package large works on it.
 type largeJob struct {
-	s     *Session
-	op    sm.LocalOp
-	start int64
-	ended chan bool // of each proposal: whether the client has its reply
+	s       *Session
+	op      sm.LocalOp
+	dropped int // arguments that op does not have
+	start   int64
+	ended   chan bool // of each proposal: whether the client has its reply
 }
 
 // stageBeside begins a write that is large for certain. op is as for a staged one.
@@ -144,8 +153,9 @@ func (s *Session) stageBeside(request []byte, op sm.LocalOp) {
 }
 
 func (s *Session) startJob(request []byte, op sm.LocalOp) {
-	op.Args = argv.Clone(op.Args[:min(len(op.Args), argsShownMax)])
-	j := &largeJob{s: s, op: op, start: s.svc.mono(), ended: make(chan bool, 1)}
+	dropped := max(len(op.Args)-argsShownMax, 0)
+	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
+	j := &largeJob{s: s, op: op, dropped: dropped, start: s.svc.mono(), ended: make(chan bool, 1)}
 	s.parked, s.large.alone, s.large.job, s.large.doubts = true, true, j, 0
 	s.svc.large.Start(sm.Job{Request: request, Op: op, Few: s.svc.limits.Load().Few}, j)
 }
@@ -201,11 +211,12 @@ func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *delivery, mute b
 
 func (j *largeJob) answer(op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
 	s := j.s
-	if s.large.job = nil; op.Spec == nil {
+	if op.Spec == nil {
+		s.large.job = nil
 		s.loop.deliverTo(s, op, reply, d, mute)
 		return
 	}
 	s.svc.account(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, len(reply) == 0 || reply[0] == '-')
-	op.Spec = nil // so that it is not counted again
+	s.large.job, op.Spec = nil, nil // so that it is not counted again
 	s.loop.passReply(s, op, reply, d, mute)
 }

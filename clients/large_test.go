@@ -177,3 +177,11 @@ func TestBusyReplies(t *testing.T) {
 		return c.Say("SCRIPT KILL") == "OK"
 	})
 }
+
+func TestSlowLogCountsArgumentsOfLarge(t *testing.T) {
+	n := startForking(t, "--slowlog-log-slower-than", "0")
+	c := n.dial(t)
+	c.Want("RPUSH l"+strings.Repeat(" x", 100), "(integer) 100")
+	n.ranBeside(t, 1)
+	c.Contains("SLOWLOG GET 1", "... (71 more arguments)")
+}

@@ -34,6 +34,7 @@ type LoggedCommand struct {
 	At     time.Time
 	Cost   int64 // as it is shown: microseconds or bytes
 	Args   [][]byte
+	More   int    // arguments behind Args that the caller has not kept
 	Client string // address of the client
 	Name   string // connection name, as set with CLIENT SETNAME
 }
@@ -63,7 +64,7 @@ const slowWritesBelow = int64(time.Millisecond)
 
 // Note adds a command. It copies the arguments, so the caller may reuse them.
 func (l *CommandLog) Note(c LoggedCommand) {
-	c.Args = trimmed(c.Args)
+	c.Args = trimmed(c.Args, len(c.Args)+c.More)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.ID = l.next
@@ -119,9 +120,8 @@ func (l *CommandLog) Reset() {
 	l.entries, l.first = nil, 0
 }
 
-// trimmed returns a copy of args, shortened to the limits of the slow log.
-func trimmed(args [][]byte) [][]byte {
-	n := len(args)
+// trimmed returns a copy of the first of n arguments, shortened to the limits of the slow log.
+func trimmed(args [][]byte, n int) [][]byte {
 	kept := make([][]byte, 0, min(n, slowArgsMax))
 	for i, a := range args {
 		if n > slowArgsMax && i == slowArgsMax-1 {
