@@ -106,6 +106,9 @@ func (s *side) info(t *testing.T, field string) string {
 func (s *side) play(t *testing.T, script []step) {
 	t.Helper()
 	for _, c := range slices.Concat(script...) {
+		if named(c.args, "BITFIELD") && slices.ContainsFunc(c.args, func(a string) bool { return strings.EqualFold(a, "FAIL") }) {
+			continue // if all its writes fail, Redis still makes or lengthens the key, and tells neither its replicas nor its file
+		}
 		if _, err := s.do(c.args); err != nil {
 			t.Fatalf("%s: %v", line(c.args), err)
 		}
