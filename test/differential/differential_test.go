@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -53,6 +54,22 @@ func TestDifferentialScripts(t *testing.T) {
 		t.Skip("Valkey words the errors of scripts differently, and these scripts compute with them")
 	}
 	differ(t, familyScripts)
+}
+
+// TestDifferentialBesideLog is the short form of a run in which small requests take the way of large ones.
+func TestDifferentialBesideLog(t *testing.T) {
+	needRedis(t)
+	if *server != "redoubt" || *commands > 0 || *against != "redis-server" {
+		t.Skip("a run by flags gets large-request-changes from -server")
+	}
+	command, err := process.Resolve(*server, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := newPair(t, command+" --large-request-changes 3", *pipeline)
+	p.epochs(t, p.deck(t), run{13025870147344421437, 2, epochCommands})
+	p.families = familyScripts
+	p.epochs(t, p.deck(t), run{309154633246304514, 20, epochCommands})
 }
 
 func differ(t *testing.T, families string) {
