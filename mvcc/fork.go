@@ -193,6 +193,9 @@ func (f *Fork) copyLent(handle uint32, k *collection) {
 // load reads the cold value of an element of a held collection. The element does not say of which, but each record is written only once.
 func (f *Fork) load(e *Element) []byte {
 	for i := len(f.held) - 1; i >= 0; i-- {
+		if f.held[i].hold.rows == nil { // it has no cold values
+			continue
+		}
 		if value, err := f.held[i].Load(e); err == nil {
 			return value
 		}

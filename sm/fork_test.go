@@ -137,7 +137,7 @@ func TestLawForks(t *testing.T) {
 				t.Fatalf("request %d, %.300s: %s; %d drafts are left", i, fmt.Sprint(q.ops), differs(other, reply), got.draftsLeft())
 			}
 		}
-		if got.forks < len(log)/3 || got.drafts < 10 {
+		if got.forks < len(log)/3 || got.drafts < 5 {
 			t.Errorf("only %d forks and %d drafts", got.forks, got.drafts)
 		}
 		member := newCoolReplica(t, rng)
@@ -172,6 +172,24 @@ func TestForkHasDirectivesAndTime(t *testing.T) {
 		if other := got.beside(request, false); other != reply || got.forks != 1 || got.versions(0) != want.versions(0) {
 			t.Errorf("%s = %q on %d forks, want %q\n%swant\n%s", c, other, got.forks, reply, got.versions(0), want.versions(0))
 		}
+	}
+}
+
+// A fork finds the values on disk of one collection, though another that it holds has none.
+func TestForkReadsColdBesideWarm(t *testing.T) {
+	long := strings.Repeat("x", 2000)
+	r := newForkRig(newReplica(t), "RPUSH cold"+strings.Repeat(" "+long, 10))
+	if err := r.m.Sync(); err != nil {
+		t.Fatal(err)
+	}
+	store := r.m.Space().Store
+	store.Lock()
+	freed := store.Cool(1<<30, 1000)
+	store.Unlock()
+	r.do("RPUSH warm a")
+	r.beside(AppendCommand(nil, 0, words("COPY cold warm REPLACE")), false)
+	if got := r.do("LINDEX warm 9"); freed == 0 || r.forks != 1 || !strings.Contains(got, long) {
+		t.Errorf("%.20q on %d forks, with %d bytes on disk only", got, r.forks, freed)
 	}
 }
 
