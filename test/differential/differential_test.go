@@ -67,9 +67,9 @@ func TestDifferentialBesideLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := newPair(t, command+" --large-request-changes 3", *pipeline)
-	p.epochs(t, p.deck(t), run{13025870147344421437, 2, epochCommands})
+	p.epochs(t, p.deck(t), run{1, 0, 2 * epochCommands})
 	p.families = familyScripts
-	p.epochs(t, p.deck(t), run{309154633246304514, 20, epochCommands})
+	p.epochs(t, p.deck(t), run{1, 0, epochCommands})
 }
 
 func differ(t *testing.T, families string) {

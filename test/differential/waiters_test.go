@@ -43,6 +43,9 @@ func (d deck) waiting(g *generator) step {
 		if d.peer&later != 0 && (slices.ContainsFunc(s, waitsForSeveral) || slices.ContainsFunc(s, func(c call) bool { return d.avoids(c.args) || named(c.args, "SWAPDB") })) {
 			continue
 		}
+		if slices.ContainsFunc(s, func(c call) bool { return named(c.args, "SWAPDB") }) && slices.ContainsFunc(s, s.feedsAnother) {
+			continue // that order would decide what the other client gets
+		}
 		if !several || !slices.ContainsFunc(s, func(c call) bool { return strings.EqualFold(c.args[0], "SWAPDB") || s.feedsSeveral(c) }) {
 			return s
 		}
@@ -60,6 +63,13 @@ func waitsForSeveral(c call) bool {
 func (s step) feedsSeveral(c call) bool {
 	return c.on > 0 && moves(c) && slices.ContainsFunc(s, func(w call) bool {
 		return w.on > 0 && !moves(w) && len(w.args) > 3 && slices.Contains(w.args[1:], c.args[2])
+	})
+}
+
+// feedsAnother says that the client, when it is served, fills a list that another waits for.
+func (s step) feedsAnother(c call) bool {
+	return c.on > 0 && moves(c) && slices.ContainsFunc(s, func(w call) bool {
+		return w.on > 0 && w.on != c.on && slices.Contains(w.args[1:], c.args[2])
 	})
 }
 
