@@ -60,6 +60,11 @@ func TestSearchModel(t *testing.T) {
 			if s.Count > 0 && int64(len(list)) > 2*s.Count+2*candidatesSpare {
 				t.Errorf("%+v keeps %d candidates", s, len(list))
 			}
+			for i := range list {
+				if !list[i].exact { // as on another machine
+					list[i].Distance *= geo.Estimate(1 + (r.rand.Float64()-0.5)*1e-12)
+				}
+			}
 			got := s.Best(list)
 			if found != wantFound || !slices.EqualFunc(got, want, func(a Location, b Scored) bool { return string(a.Name) == string(b.Name) }) {
 				t.Errorf("round %d, %+v: %d of %d, want %d of %d, or another order", round, s, len(got), found, len(want), wantFound)

@@ -7,7 +7,7 @@ import "math"
 type Estimate float64
 
 const (
-	// estimateError bounds the error of an estimate, as a part of the distance. It is a hundred times the largest that TestEstimates sees.
+	// estimateError bounds the error of an estimate, as a part of the distance. TestEstimates allows a hundredth of it.
 	estimateError = 1e-12
 	// estimateMax is where estimates end. Near the other side of the earth roughDistance loses half of its digits.
 	estimateMax = 19_000_000
