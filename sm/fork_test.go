@@ -137,7 +137,7 @@ func TestLawForks(t *testing.T) {
 				t.Fatalf("request %d, %.300s: %s; %d drafts are left", i, fmt.Sprint(q.ops), differs(other, reply), got.draftsLeft())
 			}
 		}
-		if got.forks < len(log)/3 || got.drafts < 5 {
+		if got.forks < len(log)/3 || got.drafts < 10 {
 			t.Errorf("only %d forks and %d drafts", got.forks, got.drafts)
 		}
 		member := newCoolReplica(t, rng)

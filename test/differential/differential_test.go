@@ -60,7 +60,7 @@ func TestDifferentialScripts(t *testing.T) {
 func TestDifferentialBesideLog(t *testing.T) {
 	needRedis(t)
 	if *server != "redoubt" || *commands > 0 || *against != "redis-server" {
-		t.Skip("a run by flags gets large-request-changes from -server")
+		t.Skip("flags ask for another run; to send that beside the log, put --large-request-changes 3 into -server")
 	}
 	command, err := process.Resolve(*server, t.TempDir())
 	if err != nil {
