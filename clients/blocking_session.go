@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -32,6 +33,7 @@ type waiter struct {
 	cache    *cache    // the client's cache, if it keeps the reply; else nil
 	least    int       // the fewest elements that the command takes
 	most     int       // the most elements that the command takes
+	trial    bool      // it may be large, so its tries are trials: see large.go
 
 	// waiters.mu guards the fields of this group.
 	listed   bool    // the client is in the lines of its keys
@@ -50,6 +52,7 @@ type waiter struct {
 	expired bool        // the timeout has passed, or the client was unblocked; a try in flight still ends first
 	done    bool
 	look    look
+	job     *largeJob          // that works on its try, or nil
 	follows *watch.Question    // the client's question to the log of changes, if it reads that
 	instead []byte             // the reply when the client gives up; nil: null
 	told    []func(ended bool) // called when the waiting is over: see end
@@ -60,6 +63,7 @@ func (s *Session) block(e *entry, args [][]byte) {
 	b := s.newWaiter(e, args)
 	b.least, b.most = e.Takes(b.args)
 	b.group, b.claims = string(e.ReadsFor(b.args)), e.Claims(b.args)
+	b.trial = e.large.Way(e.Spec, args, s.svc.limits.Load().Few) == large.Trial && s.mayDraft()
 	if b.peeks() {
 		b.peek()
 		return
@@ -90,7 +94,9 @@ func (b *waiter) lineOf(key string) lineKey {
 
 // stageTry adds a client's command to the writes of this loop. The client may belong to another loop. again: the client already waits.
 func (l *loop) stageTry(b *waiter, args [][]byte, again bool) {
-	l.credit(b.s)
+	if l.credit(b.s); b.trial {
+		l.beginTrial()
+	}
 	l.stage.body = sm.AppendCommand(l.stage.body, b.db, args)
 	l.stageOp(sm.OpRequest, b, b.proto).Again = again
 }
@@ -155,9 +161,12 @@ func (l *loop) stageBehind(e *entry, args [][]byte, db uint32) {
 // tried handles the result of a try. It runs on the client's loop.
 func (b *waiter) tried(op *sm.LocalOp, reply []byte, fault resp.Value) {
 	switch {
+	case op.Large != nil && b.triedLarge(op, fault):
 	case b.done:
 	case !fault.IsNone():
 		b.finish(fault.Append(nil, b.proto), 0, false)
+	case op.Long != nil:
+		b.finishLong(op)
 	case !op.Blocked:
 		b.finish(append([]byte(nil), reply...), op.Rev, false)
 	default:
@@ -244,6 +253,16 @@ func (b *waiter) finish(reply []byte, rev uint64, ended bool) {
 	}
 	s.finish(v)
 	s.loop.touch(s)
+}
+
+// finishLong is finish for a reply in pieces, which are not copied.
+func (b *waiter) finishLong(op *sm.LocalOp) {
+	if s := b.s; s.mode != replyOn || s.pendingWrites+s.pendingReads > 0 {
+		b.finish(bytes.Join(op.Long.Pieces, nil), op.Rev, false)
+		return
+	}
+	b.s.takeLong(append(op.Long.Pieces, nil))
+	b.finish(nil, op.Rev, false)
 }
 
 // forget ends the waiting and sends no reply. It is called for a client that has gone, and by finish. If the client was being tried, the

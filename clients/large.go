@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
@@ -27,7 +28,6 @@ const (
 // largeState is a session's part in large writes.
 type largeState struct {
 	way    large.Way // of the command that is being dispatched
-	steps  int       // of its trial
 	last   bool      // the client has sent nothing behind that command
 	alone  bool      // the session stays parked until no write is pending
 	held   bool      // it stays parked until another session's job ends
@@ -70,9 +70,12 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	if st.held = !passes && s.svc.holds.Any() && slices.ContainsFunc(ops, s.delayed); st.held {
 		return true
 	}
-	way, kind := s.wayOf(ops, few)
+	way := wayOf(ops, few)
+	if way == 0 || e.Flags&command.Blocking != 0 && e.Waits(args) { // see waiter.trial
+		return false
+	}
 	pipelined := way == large.Trial && (s.pendingWrites > 0 || !st.last)
-	if way == 0 || pipelined && !s.likelyLarge(ops, few) || !s.refusal().IsNone() || s.svc.machine.Semantics() < uint64(keyspace.SemanticsOfDrafts) {
+	if pipelined && !s.likelyLarge(ops, few) || !s.mayDraft() {
 		return false
 	}
 	if st.alone = s.pendingWrites > 0; st.alone {
@@ -86,8 +89,13 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 			}
 		}
 	}
-	st.way, st.steps = way, kind.Steps(few)
+	st.way = way
 	return false
+}
+
+// mayDraft reports whether the group would take the drafts of the session's writes.
+func (s *Session) mayDraft() bool {
+	return s.refusal().IsNone() && s.svc.machine.Semantics() >= uint64(keyspace.SemanticsOfDrafts)
 }
 
 // delayed reports whether a command writes and names a key that a job holds. Then the session is resumed when that job ends.
@@ -102,16 +110,14 @@ func (s *Session) delayed(q queued) bool {
 }
 
 // wayOf returns the way of a command or a transaction, as far as the arguments tell it.
-func (s *Session) wayOf(ops []queued, few int) (way large.Way, kind large.Kind) {
+func wayOf(ops []queued, few int) (way large.Way) {
 	for _, q := range ops {
-		if w := q.entry.large.Way(q.entry.Spec, q.args, few); w != 0 {
-			way, kind = max(way, w), kind|q.entry.large
-		}
+		way = max(way, q.entry.large.Way(q.entry.Spec, q.args, few))
 	}
 	if len(ops) > few {
 		way = large.Beside
 	}
-	return way, kind
+	return way
 }
 
 // likelyLarge reports whether a script is new or was large before, or whether the keys of another command are.
@@ -131,9 +137,14 @@ func (s *Session) likelyLarge(ops []queued, few int) bool {
 // beginRequest stages what goes in front of a command or a transaction.
 func (s *Session) beginRequest() {
 	if s.loop.credit(s); s.large.way == large.Trial {
-		s.loop.stage.body = sm.AppendTrial(s.loop.stage.body, s.svc.limits.Load().Few, s.large.steps)
+		s.loop.beginTrial()
 		s.parked, s.large.alone = true, true
 	}
+}
+
+func (l *loop) beginTrial() {
+	few := l.svc.limits.Load().Few
+	l.stage.body = sm.AppendTrial(l.stage.body, few, large.Steps(few))
 }
 
 // largeJob is a session's pending write while package large works on it.
@@ -188,6 +199,11 @@ func (j *largeJob) Propose(request []byte, with *sm.Large) bool {
 func (j *largeJob) Refuse(reply []byte) {
 	j.s.loop.post(func() {
 		op := j.op
+		if b, ok := op.Owner.(*waiter); ok {
+			b.job = nil
+			b.tried(&op, reply, resp.None)
+			return
+		}
 		j.answer(&op, reply, &delivery{err: resp.None}, op.Owner != any(j.s))
 	})
 }
@@ -216,7 +232,24 @@ func (j *largeJob) answer(op *sm.LocalOp, reply []byte, d *delivery, mute bool) 
 		s.loop.deliverTo(s, op, reply, d, mute)
 		return
 	}
-	s.svc.account(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, len(reply) == 0 || reply[0] == '-')
+	s.svc.account(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, op.Long == nil && (len(reply) == 0 || reply[0] == '-'))
 	s.large.job, op.Spec = nil, nil // so that it is not counted again
-	s.loop.passReply(s, op, reply, d, mute)
+	s.loop.passLongReply(s, op, reply, d, mute)
+}
+
+// triedLarge is deliverLarge for a try of a command that may wait. It reports whether the try goes on.
+func (b *waiter) triedLarge(op *sm.LocalOp, fault resp.Value) bool {
+	j, with := b.job, op.Large
+	op.Large = nil
+	undone := fault.IsNone() && with.Undone
+	switch {
+	case j != nil:
+		if j.ended <- !undone; !undone {
+			b.job = nil
+		}
+	case undone && !b.done:
+		b.job = &largeJob{s: b.s, op: *op, ended: make(chan bool, 1)}
+		b.s.svc.large.Start(sm.Job{Request: with.Request, Op: *op, Few: b.s.svc.limits.Load().Few}, b.job)
+	}
+	return undone
 }

@@ -102,7 +102,18 @@ func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 		s.endMultiReply()
 		return
 	}
+	l.passLongReply(s, op, reply, d, mute)
+}
+
+// passLongReply is passReply for a command whose reply may begin with pieces.
+func (l *loop) passLongReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
+	if op.Long == nil {
+		l.passReply(s, op, reply, d, mute)
+		return
+	}
+	s.beginMultiReply(op, reply, mute || !d.err.IsNone())
 	l.passReply(s, op, reply, d, mute)
+	s.endMultiReply()
 }
 
 func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {

@@ -48,7 +48,7 @@ func (s *Session) stageCommand(e *entry, args [][]byte) {
 	s.beginRequest()
 	l.stage.body = sm.AppendCommand(l.stage.body, s.db, s.asUser(e, args))
 	op := l.stageOp(sm.OpRequest, s.owner(), s.proto)
-	op.Spec = e.Spec
+	op.Spec, op.Patient = e.Spec, true
 	if s.svc.stats.Slow.KeepsWrites() || s.svc.stats.Slots.Load() != nil || s.svc.hot.running.Load() != nil {
 		op.Args = l.stage.local.CopyArgs(args)
 	}

@@ -53,8 +53,16 @@ type WriteCall struct {
 
 	// Unheard means that nobody waits for the reply, so data that only the reply needs is not read from disk.
 	Unheard bool
+	Later   Later // nil for a call of a script
 
 	Reads *keyspace.Budget // for a script that only reads, since its steps may differ between members
+}
+
+// Later makes long replies to writes outside of apply.
+type Later interface {
+	// KeepString reports whether the client will get the present value of a string of that length. The reply of the command must then be empty,
+	// or an error.
+	KeepString(key []byte, length int) bool
 }
 
 // Reset makes c the call of args on view, so that one ReadCall serves many commands.

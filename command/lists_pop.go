@@ -65,16 +65,33 @@ func popEvent(end keyspace.End) string {
 	return "rpop"
 }
 
-// take pops at most n items from one end of a list, and publishes the event.
-func take(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End, n int) []resp.Value {
-	list := make([]resp.Value, min(n, l.Len()))
-	l.Reserve(len(list))
-	for i := range list {
-		list[i] = popped(c, l, end)
+// take pops at most n items from one end of a list, and publishes the event. It returns them as an array.
+func take(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End, n int) (v resp.Value) {
+	if n = min(n, l.Len()); l.Cuts(n) {
+		v = cutOff(c, l, end, n)
+	} else {
+		list := make([]resp.Value, n)
+		l.Reserve(n)
+		for i := range list {
+			list[i] = popped(c, l, end)
+		}
+		v = resp.Array(list...)
 	}
 	c.Tx.Notify(keyspace.ClassList, popEvent(end), key)
 	l.Gone()
-	return list
+	return v
+}
+
+func cutOff(c *WriteCall, l *keyspace.List, end keyspace.End, n int) resp.Value {
+	if c.Unheard {
+		l.Cut(end, n, nil)
+		return resp.Null()
+	}
+	var reply resp.Reply
+	reply.Reset(c.Proto)
+	reply.Array(n)
+	l.Cut(end, n, reply.Bulk)
+	return reply.Value()
 }
 
 // takeOne pops one item from a list that exists, and publishes the event.
@@ -122,7 +139,7 @@ func pop(c *WriteCall, end keyspace.End, name string) (resp.Value, error) {
 		return resp.Array(), nil
 	}
 	if many {
-		return resp.Array(take(c, &l, c.At(1), end, int(min(n, math.MaxInt32)))...), nil
+		return take(c, &l, c.At(1), end, int(min(n, math.MaxInt32))), nil
 	}
 	return takeOne(c, &l, c.At(1), end), nil
 }
@@ -250,7 +267,7 @@ func popFirst(c *WriteCall, keys [][]byte, end keyspace.End, count int) (resp.Va
 			return resp.None, false, err
 		}
 		if l.Exists() {
-			return resp.Array(resp.Bulk(key), resp.Array(take(c, &l, key, end, count)...)), true, nil
+			return resp.Array(resp.Bulk(key), take(c, &l, key, end, count)), true, nil
 		}
 	}
 	return resp.NullArray(), false, nil

@@ -130,15 +130,26 @@ func get(c *ReadCall) (resp.Value, error) {
 	return bulkOrNull(value, ok), err
 }
 
-// oldString returns the present string at key as a reply. It copies the string, since the write that follows may free the store's own copy.
-func oldString(tx *keyspace.Tx, key []byte) (resp.Value, error) {
-	value, ok, err := tx.ReadString(key)
-	tx.Copies(len(value))
-	return bulkOrNull(bytes.Clone(value), ok), err
+// oldString returns the present string at key as a reply, in front of a write.
+func (c *WriteCall) oldString(key []byte) (resp.Value, error) {
+	value, ok, err := c.Tx.ReadString(key)
+	if !ok {
+		return resp.Null(), err
+	}
+	c.Tx.Copies(len(value))
+	return c.keptString(key, value), nil
+}
+
+// keptString returns a reply with the present value of a key, which a write that follows may free.
+func (c *WriteCall) keptString(key, value []byte) resp.Value {
+	if c.Unheard || c.Later != nil && c.Later.KeepString(key, len(value)) {
+		return resp.Raw(nil)
+	}
+	return resp.Bulk(bytes.Clone(value))
 }
 
 func getSet(c *WriteCall) (resp.Value, error) {
-	old, err := oldString(c.Tx, c.At(1))
+	old, err := c.oldString(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}
@@ -147,7 +158,7 @@ func getSet(c *WriteCall) (resp.Value, error) {
 }
 
 func getDel(c *WriteCall) (resp.Value, error) {
-	old, err := oldString(c.Tx, c.At(1))
+	old, err := c.oldString(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}

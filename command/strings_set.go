@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"math"
 
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -145,7 +144,7 @@ func setWith(c *WriteCall) (resp.Value, error) {
 	old := resp.Null()
 	if s.get {
 		var err error
-		if old, err = oldString(c.Tx, c.At(1)); err != nil {
+		if old, err = c.oldString(c.At(1)); err != nil {
 			return resp.None, err
 		}
 	}
@@ -253,15 +252,18 @@ func getEX(c *WriteCall) (resp.Value, error) {
 		}
 	}
 	value, ok, err := c.Tx.ReadString(c.At(1))
-	if err != nil || !ok || l == 0 {
-		return bulkOrNull(value, ok), err
+	if !ok {
+		return resp.Null(), err
+	}
+	if l == 0 {
+		return c.keptString(c.At(1), value), nil
 	}
 	deadline, err := e.deadline(c) // an absent key gives null even if the time is invalid
 	if err != nil {
 		return resp.None, err
 	}
 	c.Tx.Copies(len(value))
-	old := resp.Bulk(bytes.Clone(value))
+	old := c.keptString(c.At(1), value)
 	if l == lifePersist {
 		c.Tx.Persist(c.At(1))
 	} else {

@@ -41,7 +41,7 @@ func (tx *Tx) AddToDraft(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
 	if !ok {
 		it = tx.mv.Make(mvcc.DraftSpace, key, mvcc.Attr{Type: t, Deadline: tx.counted + draftLife})
 	}
-	tx.edit(&it, edits)
+	tx.edit(&it, tx.mv.FillDraft(&it, edits))
 }
 
 func (tx *Tx) edit(it *mvcc.Item, edits []mvcc.Edit) bool {

@@ -117,9 +117,14 @@ func (e *elements) put(el mvcc.Element) bool {
 	if !e.live {
 		e.make(HintCompact)
 	}
-	e.tx.work.read(len(el.Name) + len(el.Value))
-	e.tx.takeElement(len(el.Name) + len(el.Value))
+	e.tx.countElement(len(el.Name) + len(el.Value))
 	return e.tx.mv.PutElement(e.it.Ref, el)
+}
+
+// countElement counts the work for an element with so many bytes that is stored.
+func (tx *Tx) countElement(bytes int) {
+	tx.work.read(bytes)
+	tx.takeElement(bytes)
 }
 
 // remove removes an element, and the key with its last one; false if the element is not there. A caller that raises an event for the element
@@ -250,6 +255,14 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 	tx.work.budget.owe(n * stepsOfStored)
 	tx.beginStore(n)
 	made := tx.mv.Make(to, dest, it.Attr)
+	if tx.mv.Many(n) && (it.Type != mvcc.Hash || n > mvcc.OrderedFieldsMax) { // the revisions of a small hash are its order
+		tx.mv.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
+			tx.countElement(len(e.Name) + e.Len())
+			return true
+		})
+		tx.mv.CopyElements(&it, &made)
+		return
+	}
 	if it.Type == mvcc.Stream {
 		tx.copySide(it, &made)
 	}
@@ -264,8 +277,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 			return len(list) < copiedAtOnce
 		})
 		for _, e := range list {
-			tx.work.read(len(e.Name) + len(e.Value))
-			tx.takeElement(len(e.Name) + len(e.Value))
+			tx.countElement(len(e.Name) + len(e.Value))
 			tx.mv.PutElement(made.Ref, e)
 		}
 	}

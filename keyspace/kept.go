@@ -34,6 +34,7 @@ func (v *View) SharedBudget() *Budget {
 // KeptKeys is some keys as they were at one moment. It ends with Space.Resume or Drop.
 type KeptKeys struct {
 	Budget *Budget // shared by the reads of one transaction, which run one after the other; nil for other reads
+	Looked bool    // a write has counted the look-up already
 
 	set  *keptSet
 	db   uint32
@@ -151,6 +152,8 @@ func (s *Space) KeptReads() int {
 // lookupKept raises no event for an absent key, since the read did that before it was put off.
 func (v *View) lookupKept(key []byte) (mvcc.Item, bool) {
 	k, ok := v.kept.keys[string(key)]
-	v.lookups.add(ok)
+	if !v.kept.Looked {
+		v.lookups.add(ok)
+	}
 	return k.item, ok
 }

@@ -60,6 +60,8 @@ const (
 	// SemanticsOfCopies lets a group follow another group, and has the log of changes say when slots come and go.
 	SemanticsOfCopies
 
+	SemanticsOfLongPops // a pop of very many items of a list is one change
+
 	semanticsEnd
 )
 

@@ -113,7 +113,7 @@ func CombineNames(how Combine, sets []Members) [][]byte {
 	var list [][]byte
 	var names arena
 	how(sets, func(name []byte) bool {
-		list = append(list, names.copy(name))
+		list = grown(list, names.copy(name))
 		return true
 	})
 	return list

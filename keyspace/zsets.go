@@ -96,11 +96,15 @@ func (z *ZSet) put(m Scored) {
 
 // scoredElement returns the element of a member. Its value is stored in room.
 func scoredElement(m Scored, room *[8]byte) mvcc.Element {
-	if m.Score == 0 {
-		m.Score = 0 // turns -0 into 0
-	}
-	*room = mvcc.ScoreBytes(m.Score)
+	*room = mvcc.ScoreBytes(withoutSignOfZero(m.Score))
 	return mvcc.Element{Name: m.Name, Value: room[:]}
+}
+
+func withoutSignOfZero(score float64) float64 {
+	if score == 0 {
+		return 0
+	}
+	return score
 }
 
 // Remove removes a member. It returns false if there is none of that name.
@@ -114,6 +118,9 @@ func (z *ZSet) RemoveRanks(from, to int) int {
 	if from == 0 && to == z.Len() {
 		z.end()
 		return to
+	}
+	if z.tx.mv.Many(to-from) && z.tx.mv.RemoveRanks(&z.it, from, to) {
+		return to - from
 	}
 	z.Reserve(to - from)
 	for range to - from {
@@ -130,7 +137,7 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 	if n == 0 {
 		return nil
 	}
-	if n < z.Len() && (!highest || n == 1) { // several of the highest are removed in ascending order
+	if n < z.Len() && (!highest || n == 1) && !z.tx.mv.Many(n) { // several of the highest are removed in ascending order
 		z.Reserve(n)
 		list := make([]Scored, n)
 		for i := range list {
@@ -159,8 +166,8 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 // Collection returns the present members. The key must exist, and the result is valid until the next change.
 func (z *ZSet) Collection() mvcc.Collection { return z.now() }
 
-// StoreZSet replaces the value of key by a sorted set of those members, and raises the event. Without members, it deletes the key. It copies
-// the names first, which may alias the old value, and returns the number of members.
+// StoreZSet replaces the value of key by a sorted set of those members, and raises the event. Without members, it deletes the key. The names
+// must be different. It copies them first, since they may alias the old value, and may reorder the list. It returns the number of members.
 func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
 	if len(members) == 0 {
 		if tx.Delete(key) {
@@ -178,12 +185,31 @@ func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
 	tx.beginStore(len(members))
 	e := tx.newElements(key, mvcc.ZSet)
 	e.make(hintFor(compact))
-	room := new([8]byte)
-	for _, m := range members {
-		e.put(scoredElement(m, room))
+	if tx.mv.Many(len(members)) {
+		e.fillScores(members)
+	} else {
+		room := new([8]byte)
+		for _, m := range members {
+			e.put(scoredElement(m, room))
+		}
 	}
 	tx.Notify(ClassZSet, event, key)
 	return e.Len()
+}
+
+// fillScores is put for all members of a large sorted set on a fork.
+func (e *elements) fillScores(members []Scored) {
+	slices.SortFunc(members, compareScored)
+	e.tx.mv.FillScores(&e.it, func(yield func(*mvcc.Element) bool) {
+		var el mvcc.Element
+		for _, m := range members {
+			e.tx.work.budget.owe(stepsOfStored)
+			e.tx.countElement(len(m.Name) + len(mvcc.ScoreBytes(0)))
+			if el.Major, el.Name = mvcc.ScoreMajor(withoutSignOfZero(m.Score)), m.Name; !yield(&el) {
+				return
+			}
+		}
+	})
 }
 
 // arenaFor returns an arena for n names of usual length. For a few names it takes little memory.

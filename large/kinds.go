@@ -1,6 +1,7 @@
 package large
 
 import (
+	"bytes"
 	"hash/maphash"
 	"math"
 	"sync/atomic"
@@ -10,15 +11,15 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Kind says why a write with few arguments may be large. The kinds of a MULTI block are joined with |.
+// Kind says why a write with few arguments may be large.
 type Kind uint8
 
 const (
-	Removes  Kind = 1 << iota // it removes any number of elements of its key
-	Pops                      // it removes as many as its last argument says
-	Combines                  // it makes a key from others
-	Restores                  // it makes a key from a dump
-	Script                    // it may do anything
+	Searches Kind = iota + 1 // it passes or removes any number of elements of its key
+	Pops                     // it takes as many as an argument says
+	Combines                 // it makes a key from others
+	Restores                 // it makes a key from a dump
+	Script                   // it may do anything
 )
 
 // KindOf returns the kind of a command, or 0 if only many arguments make it large.
@@ -32,10 +33,10 @@ func KindOf(s *command.Spec) Kind {
 	switch s.Name {
 	case "RESTORE":
 		return Restores
-	case "SPOP", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "LPOP", "RPOP", "LMPOP":
+	case "SPOP", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "BZMPOP", "LPOP", "RPOP", "LMPOP", "BLMPOP", "LMOVEM", "BLMOVEM", "XREADGROUP", "XAUTOCLAIM":
 		return Pops
-	case "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX", "LREM":
-		return Removes
+	case "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX", "LREM", "LINSERT", "DELCONSUMER", "DESTROY":
+		return Searches
 	case "COPY", "BITOP", "SORT", "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE",
 		"GEOSEARCHSTORE", "GEORADIUS", "GEORADIUSBYMEMBER":
 		return Combines
@@ -68,7 +69,7 @@ func (k Kind) Way(s *command.Spec, args [][]byte, few int) Way {
 			return Beside
 		}
 	case Pops:
-		if n, _ := keyspace.ParseInt(args[len(args)-1]); len(args) > 2 && n > int64(few) {
+		if count(s, args) > int64(few) {
 			return Trial
 		}
 	case Restores:
@@ -81,8 +82,30 @@ func (k Kind) Way(s *command.Spec, args [][]byte, few int) Way {
 	return 0
 }
 
+// count returns how many elements a command of the kind Pops takes at most.
+func count(s *command.Spec, args [][]byte) int64 {
+	at := 2
+	switch s.Name {
+	case "SPOP", "ZPOPMIN", "ZPOPMAX", "LPOP", "RPOP":
+	case "XAUTOCLAIM": // COUNT n is in front of JUSTID, or behind it
+		if at = 7; len(args) > 6 && bytes.EqualFold(args[6], []byte("JUSTID")) {
+			at++
+		}
+	default:
+		_, most := s.Takes(args)
+		return int64(most)
+	}
+	if at >= len(args) {
+		return 0
+	}
+	n, _ := keyspace.ParseInt(args[at])
+	return n
+}
+
 func argumentsOfElement(s *command.Spec) int {
 	switch s.Name {
+	case "XDEL", "XDELEX", "XACK", "XACKDEL", "XNACK", "XCLAIM":
+		return 1
 	case "HSET", "HMSET", "HSETEX", "ZADD":
 		return 2
 	case "GEOADD":
@@ -97,11 +120,12 @@ func argumentsOfElement(s *command.Spec) int {
 
 // Elements returns how many elements the keys of a command have now. For commands that are frequent it returns 0 rather than wait for apply.
 func (k Kind) Elements(m *sm.Machine, db uint32, s *command.Spec, args [][]byte) (n int) {
-	if k == Removes && !m.TryRLock() {
+	frequent := k == Searches || s.Group == "stream"
+	if frequent && !m.TryRLock() {
 		return 0
 	}
 	defer m.RUnlock()
-	if k != Removes && !m.RLock() {
+	if !frequent && !m.RLock() {
 		return 0
 	}
 	view := m.View(db, 0, false)
@@ -114,14 +138,8 @@ func (k Kind) Elements(m *sm.Machine, db uint32, s *command.Spec, args [][]byte)
 // stepsOfChange is how many steps a trial may take for each change that it may make.
 const stepsOfChange = 100
 
-// Steps returns the steps of a trial that may make so many changes. A long search for a few elements to remove has no bound, since a fork
-// would have to copy the whole key for them.
-func (k Kind) Steps(changes int) int {
-	if k&(Combines|Script) == 0 {
-		return 0
-	}
-	return min(changes, math.MaxInt32/stepsOfChange) * stepsOfChange
-}
+// Steps returns the steps of a trial that may make so many changes.
+func Steps(changes int) int { return min(changes, math.MaxInt32/stepsOfChange) * stepsOfChange }
 
 // Scripts remembers which scripts were not large, by the argument that names them. It may forget some. Any goroutine may use it.
 type Scripts struct {

@@ -4,7 +4,7 @@
 //	trial    SUNIONSTORE d a b     apply undoes it after large-request-changes changes, on all members alike
 //	hold     d a b                 nodes delay the writes of their clients to these keys (holds.go)
 //	                               this node runs the command on a fork, without a lock (sm.Machine.Fork)
-//	part     1,000 members         for a draft, which nobody sees. Writes of others go between the parts
+//	part     3,000 members         for a draft, which nobody sees. Writes of others go between the parts
 //	part     ...
 //	result                         if d, a and b are unchanged, the draft becomes d, at one revision
 //
@@ -41,10 +41,11 @@ const (
 	// way and one open then.
 	holdRounds = 3
 
-	// A part has an element for each timeOfElement that an entry takes anyway, so that slow disks and links get fewer and larger parts.
-	timeOfElement = 2 * time.Microsecond
-	partLeast     = 1000
-	partMost      = 10_000
+	// A part has an element for each timeOfElement that an entry takes anyway, so that slow disks and links get fewer and larger parts. See
+	// mvcc.Draft.Cost for elements that count more.
+	timeOfElement = 500 * time.Nanosecond
+	partLeast     = 3000
+	partMost      = 40_000
 )
 
 // Options are what a Runner needs of its node.

@@ -356,6 +356,10 @@ func (c *ChangeReader) name() error {
 			}
 		}
 		if p != nil && p.to() != l.Rev {
+			if l.now.ofElement() && p.toMain == l.Rev.Main && s.ofDraft(s.pasts.at(at)) { // it has no past: see FillDraft
+				l.Database = DraftDatabase
+				continue
+			}
 			p = nil
 		}
 		if p != nil && p.flags&pastAbsent == 0 {

@@ -48,12 +48,15 @@ type collection struct {
 const collectionSize = int(unsafe.Sizeof(collection{}))
 
 const (
-	collUsed  = 1 << iota // the slot holds a collection
-	collBound             // during replay: a key names the collection
-	collBase              // the row of base is a deletion, and stays until a newer change becomes base
-	collCold              // values of elements may be on disk only
-	collCut               // elements were cut off
-	collLent              // on a fork: its elements are still those of the real store
+	collUsed    = 1 << iota // the slot holds a collection
+	collBound               // during replay: a key names the collection
+	collBase                // the row of base is a deletion, and stays until a newer change becomes base
+	collCold                // values of elements may be on disk only
+	collCut                 // elements were cut off
+	collLent                // on a fork: its elements are still those of the real store
+	collUnnamed             // on a fork: a sorted set has only its tree by score
+
+	collPartial = collLent | collUnnamed
 )
 
 func (h *heap) collection(handle uint32) *collection {

@@ -145,8 +145,8 @@ func (x *index) replayCut(p *replayer, r *record, rev Revision) error {
 	if n > 0 || rev.Main > x.compacted {
 		x.endCut(handle, k, x.cutOff(k, last, n), rev)
 		x.elementPast(k.past).cell = p.met.cells[p.met.at]
-	} else if row := k.rebase(rev, r.changes, true); !row.IsZero() {
-		x.stale = append(x.stale, row)
+	} else {
+		x.passed(k, rev, true)
 	}
 	k.modMain, k.modSub = rev.Main, rev.Sub
 	return nil

@@ -92,6 +92,8 @@ type elementRun struct {
 	changes []uint64
 	old     []runOld
 	second  ranked.Bulk // for the tree beside the root
+
+	pastless bool // new elements get no pasts, as if compaction had passed them: see FillDraft
 }
 
 // runOld describes what an element of a run replaces.
@@ -163,11 +165,14 @@ func (x *index) replayRun(run *elementRun) {
 			before := &run.old[o.before-1]
 			o.stood, o.major, o.deadline = before.stood, before.major, before.deadline
 		}
-		if !o.at.IsZero() || rev.Main > x.compacted {
+		if !o.at.IsZero() || rev.Main > x.compacted && !run.pastless {
 			x.endVersion(run.handle, k, o.at, o.size, rev, false)
 			x.elementPast(k.past).cell = run.cell
-		} else if row := k.rebase(rev, k.changes, false); !row.IsZero() {
-			x.stale = append(x.stale, row)
+		} else {
+			x.passed(k, rev, false)
+		}
+		if run.pastless && o.at.IsZero() {
+			k.past = 0
 		}
 		k.modMain, k.modSub = rev.Main, rev.Sub
 		if !o.replaced {
@@ -178,6 +183,13 @@ func (x *index) replayRun(run *elementRun) {
 	run.second.Reset()
 	run.bulk.Reset()
 	run.changes = run.changes[:0]
+}
+
+// passed notes that the newest change of a collection, at rev, has no past.
+func (x *index) passed(k *collection, rev Revision, deletes bool) {
+	if row := k.rebase(rev, k.changes, deletes); !row.IsZero() {
+		x.stale = append(x.stale, row)
+	}
 }
 
 // replaySecond updates the tree beside the root for an element that stays. Elements to be put there are gathered.
@@ -231,9 +243,7 @@ func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
 	case rev.Main > x.compacted:
 		x.endElement(handle, k, nil, rev, deletes)
 	default:
-		if row := k.rebase(rev, r.changes, deletes); !row.IsZero() {
-			x.stale = append(x.stale, row)
-		}
+		x.passed(k, rev, deletes)
 	}
 	if k.past != 0 {
 		x.elementPast(k.past).cell = p.met.cells[p.met.at]

@@ -63,14 +63,19 @@ func (c Collection) Lookup(name []byte) (Element, bool) { return c.Find(c.s.hash
 
 // Bytes estimates the memory that the elements take.
 func (c Collection) Bytes() int64 {
-	second := c.Scores.root
+	second := c.second()
+	return int64(slab.Size(collectionSize)) + c.f.Bytes(c.root) + second.f.Bytes(second.root)
+}
+
+// second returns the tree beside the root.
+func (c Collection) second() Tree {
 	switch {
 	case c.Side.f != nil:
-		second = c.Side.root
+		return c.Side
 	case c.Due.f != nil:
-		second = c.Due.root
+		return c.Due
 	}
-	return int64(slab.Size(collectionSize)) + c.f.Bytes(c.root) + c.f.Bytes(second)
+	return c.Scores
 }
 
 // Scan calls fn with about count elements of a Hash, Set or ZSet, from the cursor on, which is 0 at first. It returns the next cursor, or 0 at
@@ -108,8 +113,8 @@ func (v View) PastCollection(it Item) (Collection, error) {
 		panic(fmt.Sprintf("mvcc: key %q of type %d has no elements", it.Key, it.Type))
 	}
 	k := v.s.collection(it.coll)
-	if k.flags&collLent != 0 {
-		return v.s.fork.colls[it.coll].lent, nil
+	if k.flags&collPartial != 0 {
+		return v.s.fork.partial(it.coll, k), nil
 	}
 	if k.modMain <= v.main {
 		return v.s.open(v.s.forest, k, k.root, k.scores), nil

@@ -73,12 +73,17 @@ func (tx *Tx) recordElement(handle uint32, k *collection, e *Element, u *element
 	tx.s.endElement(handle, k, u.was(), rev, false)
 	e.Main, e.Sub = rev.Main, rev.Sub
 	k.modMain, k.modSub = rev.Main, rev.Sub
+	tx.writeElement(k, e, u.side, rev)
+}
+
+// writeElement notes the row of an element that is put.
+func (tx *Tx) writeElement(k *collection, e *Element, side bool, rev Revision) {
 	if size := len(e.Name) + len(e.Value); apart(tx.buf, size) {
-		tx.addRowApart(rev, appendElement(appendRowKey(make([]byte, 0, size+rowRoom), 'r', rev), k, e, u.side, rev))
+		tx.addRowApart(rev, appendElement(appendRowKey(make([]byte, 0, size+rowRoom), 'r', rev), k, e, side, rev))
 		return
 	}
 	from := tx.beginRow(rev)
-	tx.buf = appendElement(tx.buf, k, e, u.side, rev)
+	tx.buf = appendElement(tx.buf, k, e, side, rev)
 	tx.addRow(rev, from)
 }
 

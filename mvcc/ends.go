@@ -34,8 +34,8 @@ func (h *heap) isCellOf(ref uint32, sp *space, key []byte) bool {
 // Count returns the current number of elements of an item whose type has elements.
 func (tx *Tx) Count(it *Item) int {
 	k := tx.s.collection(it.coll)
-	if k.flags&collLent != 0 {
-		return tx.s.fork.colls[it.coll].lent.Len()
+	if k.flags&collPartial != 0 {
+		return tx.s.fork.count(it.coll, k)
 	}
 	return tx.s.forest.Len(k.root)
 }
@@ -123,9 +123,13 @@ func placed(t Type) Type {
 
 // ofItem returns the cell and the collection of an item. The item must be of that type, and the live version of its key.
 func (tx *Tx) ofItem(it *Item, t Type) (*cell, *collection) {
+	return tx.cellOf(it, t), tx.s.elementsOf(it.coll)
+}
+
+func (tx *Tx) cellOf(it *Item, t Type) *cell {
 	c := tx.s.cell(uint32(it.Ref))
 	if it.Type != t || !c.collection() || c.handle() != it.coll {
 		panic(fmt.Sprintf("mvcc: key %q at %v is no live collection of type %d", it.Key, tx.Revision(), t))
 	}
-	return c, tx.s.elementsOf(it.coll)
+	return c
 }

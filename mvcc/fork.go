@@ -7,7 +7,7 @@ import (
 
 // A fork is a private store for one large request: see docs/design/large.md. It has no disk and no history, and it cannot undo a change.
 // It takes a key from the real store when the key is first looked up. A short string is copied then. A collection is only held (see Hold), and is
-// copied before its first change.
+// copied before its first change: see fork_elements.go.
 
 // ErrNoFork is the panic of a fork whose request has to run on the real store.
 var ErrNoFork = errors.New("the request cannot run on a fork")
@@ -43,12 +43,17 @@ type Fork struct {
 	o      ForkOptions
 	base   uint64 // revisions above it are the fork's own
 	undone bool   // all changes count as undone, though the store still has them
-	copied int    // elements
+
+	copied      int // elements
+	copiedBytes int64
 
 	keys  []forkKey // in the order of their first use
 	known map[forkName]bool
 	colls map[uint32]*forkCollection // by handle
 	held  []Collection
+
+	last       *forkCollection // that notes has returned
+	lastHandle uint32
 
 	strings []*lentString
 	loaded  int // bytes of their copies
@@ -64,14 +69,6 @@ type forkKey struct {
 	Seen
 	create Revision
 	handle uint32 // of its collection in the fork
-}
-
-// forkCollection is what a fork knows about one of its collections.
-type forkCollection struct {
-	taken  bool       // it is of the real store,
-	lent   Collection // where these are its elements
-	edits  []Edit     // nil if they weigh more than ForkOptions.Few
-	weight int
 }
 
 // Fork returns an empty fork. It needs RLock. Detach must follow before the store is closed, and then Close.
@@ -141,7 +138,7 @@ func (f *Fork) take(sp *space, key []byte) uint32 {
 	lent := orNoFork(real.Hold(it, noPause))
 	handle := s.newCollection(it.Type, lent.ID)
 	s.collection(handle).flags |= collLent
-	f.held, f.colls[handle] = append(f.held, lent), &forkCollection{taken: true, lent: lent}
+	f.held, *f.notes(handle) = append(f.held, lent), forkCollection{taken: true, lent: lent}
 	c.value, f.keys[len(f.keys)-1].handle = uint64(handle), handle
 	return ref
 }
@@ -155,39 +152,6 @@ func orNoFork[T any](v T, err error) T {
 		panic(ErrNoFork)
 	}
 	return v
-}
-
-// elementsOf returns the collection of a handle for a change, or for a look that prepares one.
-func (x *index) elementsOf(handle uint32) *collection {
-	k := x.collection(handle)
-	if k.flags&collLent != 0 {
-		x.fork.copyLent(handle, k)
-	}
-	return k
-}
-
-// copyLent gives a collection elements of its own, unless they are far more than the request's changes.
-func (f *Fork) copyLent(handle uint32, k *collection) {
-	s, lent := f.Store, f.colls[handle].lent
-	if f.copied += lent.Len(); f.copied > max(f.o.Changes*rewriteShare, rewriteFree) {
-		panic(ErrNoFork)
-	}
-	k.flags &^= collLent
-	k.volatile = uint32(lent.Volatile)
-	lent.Ascend(0, func(e *Element) bool {
-		own := *e
-		own.Value, own.Cold = orNoFork(lent.Load(e)), 0
-		s.forest.Put(&k.root, &own)
-		return true
-	})
-	for _, second := range []Tree{lent.Scores, lent.Side, lent.Due} {
-		if second.f != nil {
-			second.Ascend(0, func(e *Element) bool {
-				s.forest.Put(&k.scores, e)
-				return true
-			})
-		}
-	}
 }
 
 // load reads the cold value of an element of a held collection. The element does not say of which, but each record is written only once.
@@ -205,17 +169,20 @@ func (f *Fork) load(e *Element) []byte {
 
 // edited notes a change of a collection, in place of its record and its past.
 func (f *Fork) edited(handle uint32, kind EditKind, side bool, e *Element) {
-	c := f.colls[handle]
-	if c == nil {
-		c = &forkCollection{}
-		f.colls[handle] = c
+	c, edit := f.notes(handle), Edit{Kind: kind, Name: e.Name, Value: e.Value}
+	if side && c.taken {
+		c.side += edit.Weight()
+	} else {
+		c.weight += edit.Weight()
 	}
-	edit := Edit{Kind: kind, Side: side, Major: e.Major, Name: e.Name, Value: e.Value, Deadline: e.Deadline}
-	if c.weight += edit.Weight(); c.weight > f.o.Few {
+	if kind == EditRemove && !side {
+		c.removed++
+	}
+	if c.many = c.many || c.weight > f.o.Few || c.side > sideWeightMax; c.many {
 		c.edits = nil
 		return
 	}
-	c.edits = append(c.edits, Edit{kind, side, e.Major, bytes.Clone(e.Name), bytes.Clone(e.Value), e.Deadline})
+	c.edits = append(roomFor(c.edits, 1), Edit{kind, side, e.Major, bytes.Clone(e.Name), bytes.Clone(e.Value), e.Deadline})
 }
 
 // record is recordElement and recordElementGone on a fork.

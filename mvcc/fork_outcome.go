@@ -1,20 +1,25 @@
 package mvcc
 
 import (
-	"cmp"
+	"encoding/binary"
 	"slices"
 )
 
 const (
-	// A fork copies a collection of the real store, and writes it anew, only if that has at most rewriteShare elements for each change. Otherwise
+	// A fork writes a collection of the real store anew only if that has at most rewriteShare elements for each change. Otherwise
 	// a client that fills a key piece by piece would pay for all of it each time.
 	rewriteShare = 4
 	// rewriteFree is how many elements it copies and writes anyway.
 	rewriteFree = 1000
+	// copiedOfChange is how many bytes it may copy for each of ForkOptions.Few, even if only a few elements change.
+	copiedOfChange = 4 << 10
 
 	// The entry that ends a request has changes of outcomeWeightMax at most. Beyond outcomeWeightNew, new collections come as drafts.
 	outcomeWeightMax = 20_000
 	outcomeWeightNew = 1000
+	// It has up to sideWeightMax more for the side of each stream that exists. No draft can carry those, and each saves apply the work for many
+	// pending entries.
+	sideWeightMax = 250_000
 )
 
 // Seen is a key that a fork has used, with its mod revision at that time; zero if it was absent.
@@ -88,24 +93,27 @@ func (o *outcome) add(was *forkKey) {
 
 // elements completes the write of a collection by its few changes, or makes a draft of it.
 func (o *outcome) elements(w *Write, it *Item) {
-	c := cmp.Or(o.f.colls[it.coll], &forkCollection{})
+	c := o.f.notes(it.coll)
 	stays, most := w.Kind != WriteNew, outcomeWeightNew
 	if stays {
 		most = outcomeWeightMax
 	}
 	renamed := !stays && c.taken || it.Version <= uint64(len(c.edits))
-	if !renamed && c.weight <= o.f.o.Few && o.weight+c.weight <= most {
+	if !renamed && !c.many && o.weight+c.weight <= most {
 		w.Edits, w.Version = c.edits, it.Version-uint64(len(c.edits))
 		o.weight += c.weight
 		return
 	}
-	s := o.f.Store
-	s.elementsOf(it.coll)
-	d := Draft{Type: it.Type, c: s.View().Collection(*it)}
-	// Followers of the log of changes would take the old entries of a stream for new ones.
-	if c.taken && (it.Type == Stream || d.Len() > max(c.weight*rewriteShare, rewriteFree)) {
+	s, n := o.f.Store, o.f.Batch.tx.Count(it)
+	// Followers of the log of changes see the entries of a stream again, which is worth it only if many others go.
+	if c.taken && (it.Type == Stream && (c.removed <= o.f.o.Few || n > c.removed*rewriteShare) || n > max(c.weight*rewriteShare, rewriteFree)) {
 		panic(ErrNoFork)
 	}
+	k := s.collection(it.coll)
+	if k.flags&collLent != 0 {
+		o.f.complete(it.coll, k)
+	}
+	d := Draft{Type: it.Type, c: s.open(s.forest, k, k.root, k.scores)}
 	w.Kind, w.Draft, w.Elements = WriteDraft, len(o.drafts), d.Len()
 	o.drafts = append(o.drafts, d)
 }
@@ -119,22 +127,38 @@ type Draft struct {
 
 // Len returns the number of elements, with those on the side of a stream.
 func (d Draft) Len() int {
-	if d.Type == Stream {
+	switch d.Type {
+	case Stream:
 		return d.c.Len() + d.c.Side.Len()
+	case ZSet:
+		return d.c.Scores.Len()
 	}
 	return d.c.Len()
 }
 
 // Bytes estimates the memory of the elements.
 func (d Draft) Bytes() int64 {
-	if d.Type == String {
+	switch {
+	case d.Type == String:
 		return int64(len(d.value))
+	case d.Type == ZSet && d.c.Len() == 0: // its tree by name will be about twice as large
+		return 3 * d.c.Bytes()
 	}
 	return d.c.Bytes()
 }
 
-// draftOrderedMax is the size up to which the fields of a hash keep the order of their revisions. Small hashes are shown in that order.
-const draftOrderedMax = 4096
+// Cost estimates the time that an edit of the draft takes in apply, in short items of a list.
+func (d Draft) Cost(e *Edit) int {
+	const bytesOfCost, ofSlow = 32, 4
+	cost := 1 + (len(e.Name)+len(e.Value))/bytesOfCost
+	if d.Type == ZSet || e.Side || e.Deadline != 0 {
+		cost += ofSlow - 1
+	}
+	return cost
+}
+
+// OrderedFieldsMax is the size up to which the fields of a hash keep the order of their revisions. Small hashes are shown in that order.
+const OrderedFieldsMax = 4096
 
 // Edits yields the changes that fill an empty collection. It uses one Edit again and again.
 func (d Draft) Edits(yield func(*Edit) bool) {
@@ -143,6 +167,13 @@ func (d Draft) Edits(yield func(*Edit) bool) {
 		return
 	}
 	edit, more := Edit{Kind: EditPut}, true
+	if d.Type == ZSet { // one of its trees is filled at random places, and that by name is the quicker one for it
+		d.c.Scores.Ascend(0, func(e *Element) bool {
+			edit.Name, edit.Value = e.Name, binary.BigEndian.AppendUint64(edit.Value[:0], e.Major)
+			return yield(&edit)
+		})
+		return
+	}
 	put := func(e *Element) bool {
 		edit.Name, edit.Value, edit.Deadline = e.Name, e.Value, e.Deadline
 		if d.Type == List || d.Type == Stream {
@@ -151,7 +182,7 @@ func (d Draft) Edits(yield func(*Edit) bool) {
 		more = yield(&edit)
 		return more
 	}
-	if d.Type != Hash || d.Len() > draftOrderedMax {
+	if d.Type != Hash || d.Len() > OrderedFieldsMax {
 		if d.c.Ascend(0, put); more && d.Type == Stream {
 			edit.Side = true
 			d.c.Side.Ascend(0, put)

@@ -1,6 +1,10 @@
 package mvcc
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
+)
 
 // A stream has more than its entries: its last id, its groups, and their pending entries. Those are elements of a second tree, the side, so
 // that the first tree has entries alone, from its first element to its last. Changes of the side are changes of the collection like any other:
@@ -9,29 +13,30 @@ import "fmt"
 // PutSide adds an element to the side of a stream, or supersedes the one in its place. It copies e, whose strings may alias the element that
 // is superseded. It ignores Main and Sub.
 func (tx *Tx) PutSide(it *Item, e Element) {
-	c, k := tx.ofItem(it, Stream)
+	c, k := tx.cellOf(it, Stream), tx.s.sideOf(it.coll)
 	tx.takes(1, len(e.Name)+len(e.Value))
 	tx.b.needFormat(sideFormat)
-	old, had := tx.s.forest.Find(k.scores, e.Major, e.Name)
-	u := tx.noteElement(it.coll, k, &e, &old, had)
+	var at ranked.Spot
+	had := tx.s.forest.Seek(k.scores, e.Major, e.Name, &at)
+	u := tx.noteElement(it.coll, k, &e, &at.Entry, had)
 	u.side = true
 	tx.recordElement(it.coll, k, &e, u)
-	tx.s.forest.Put(&k.scores, &e)
+	tx.s.forest.PutAt(&k.scores, &at, &e)
 	tx.changed(ChangeElementPut, it.Ref, c, u)
 }
 
 // DeleteSide removes an element from the side of a stream; false if it is not there. Only the place of e matters.
 func (tx *Tx) DeleteSide(it *Item, e Element) bool {
-	c, k := tx.ofItem(it, Stream)
-	old, had := tx.s.forest.Find(k.scores, e.Major, e.Name)
-	if !had {
+	c, k := tx.cellOf(it, Stream), tx.s.sideOf(it.coll)
+	var at ranked.Spot
+	if !tx.s.forest.Seek(k.scores, e.Major, e.Name, &at) {
 		return false
 	}
-	tx.takes(1, len(e.Name)+old.Len())
-	u := tx.noteElement(it.coll, k, &Element{Major: e.Major, Name: e.Name}, &old, true)
+	tx.takes(1, len(e.Name)+at.Entry.Len())
+	u := tx.noteElement(it.coll, k, &Element{Major: e.Major, Name: e.Name}, &at.Entry, true)
 	u.side = true
 	tx.recordElementGone(it.coll, k, u)
-	tx.s.forest.Delete(&k.scores, u.major, u.name)
+	tx.s.forest.DeleteAt(&k.scores, &at)
 	tx.changed(ChangeElementDelete, it.Ref, c, u)
 	return true
 }

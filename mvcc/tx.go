@@ -24,6 +24,8 @@ type Tx struct {
 	cuts     []cutUndo
 	keptRows [][]byte // values of v rows that were changed in part since: see keepRow
 	sought   sought
+	run      elementRun // see FillDraft
+	unlisted uint32     // its changes, which are not in the list
 
 	allowance *Allowance // of the running command; nil if there is none
 	version   uint64     // that the next put gives its key; 0 is the next one. See Write
@@ -34,7 +36,7 @@ type Mark struct{ changes, undo, rows, buf, kept int }
 
 // Revision returns the revision of the next change.
 func (tx *Tx) Revision() Revision {
-	return Revision{tx.s.current + 1, uint32(len(tx.changes))}
+	return Revision{tx.s.current + 1, uint32(len(tx.changes)) + tx.unlisted}
 }
 
 // Keyspace returns the present keyspace of the database. It makes no change, even if the database was never used before.

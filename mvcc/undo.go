@@ -39,7 +39,7 @@ func (tx *Tx) reset() {
 	clear(tx.keptRows)
 	tx.keptRows = tx.keptRows[:0]
 	tx.patched = tx.patched[:0]
-	tx.allowance = nil
+	tx.allowance, tx.unlisted = nil, 0
 	tx.changes, tx.undo = tx.changes[:0], tx.undo[:0]
 	tx.rows, tx.buf = tx.rows[:0], append(tx.buf[:0], make([]byte, chainRoom)...)
 }
@@ -88,14 +88,21 @@ func doubled[T any](list []T, n int) []T {
 	return append(make([]T, 0, len(list)+max(n, len(list), least)), list...)
 }
 
-// Reserve makes room for n changes of elements, or for as many as the allowance permits. It saves time if the number is known beforehand.
-func (tx *Tx) Reserve(n int) {
+// Expect says that work for n elements follows. A trial that is too small for them ends at once.
+func (tx *Tx) Expect(n int) {
 	if f := tx.s.fork; f != nil {
 		f.o.Changes = max(f.o.Changes, n)
+	} else if tx.allowance != nil {
+		tx.allowance.expect(n)
+	}
+}
+
+// Reserve is Expect, and makes room for n changes of elements, or for as many as the allowance permits. It saves time if the number is known beforehand.
+func (tx *Tx) Reserve(n int) {
+	if tx.Expect(n); tx.s.fork != nil {
 		return
 	}
 	if tx.allowance != nil {
-		tx.allowance.expect(n)
 		n = int(min(int64(n), tx.allowance.Left()/changeCost))
 	}
 	tx.changes, tx.undo, tx.rows, tx.elements = roomFor(tx.changes, n), roomFor(tx.undo, n), roomFor(tx.rows, n), roomFor(tx.elements, n)

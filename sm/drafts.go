@@ -110,6 +110,7 @@ func (x *execution) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 		for _, tell := range f.effects {
 			tell(op)
 		}
+		x.tellBlocked(op, f.blocked)
 	}
 }
 

@@ -56,7 +56,8 @@ type execution struct {
 	write command.WriteCall
 	view  keyspace.View
 	row   []byte
-	gap   *LocalOp         // the last command of the MULTI block, if it is a read that was put off
+	op    *LocalOp         // of the write that runs
+	gap   *LocalOp         // the read that makes the reply to the last command later, or nil
 	late  *keyspace.Budget // of such reads; nil if the block has had none
 	edits []mvcc.Edit
 
@@ -297,11 +298,22 @@ func (x *execution) single(tx *keyspace.Tx, op *LocalOp) error {
 	if err != nil || op == nil {
 		return err
 	}
-	x.local.Out = v.Append(x.local.Out, op.Proto)
-	if op.Blocked = blocks(x.fault, op.Again); op.Blocked && x.m.o.Blocked != nil {
+	switch {
+	case x.gap != nil:
+		x.piece(op, len(x.local.Out))
+	case x.m.forked && v.Longer(pieceBytes): // or apply would have to copy it
+		op.Long = &LongReply{Pieces: v.Pieces(op.Proto)}
+	default:
+		x.local.Out = v.Append(x.local.Out, op.Proto)
+	}
+	x.tellBlocked(op, blocks(x.fault, op.Again))
+	return nil
+}
+
+func (x *execution) tellBlocked(op *LocalOp, blocked bool) {
+	if op.Blocked = blocked; blocked && x.m.o.Blocked != nil {
 		x.m.o.Blocked(op)
 	}
-	return nil
 }
 
 // command runs x.args in tx. It returns an error if the entry cannot be applied; errors of the command itself are replies.
@@ -346,7 +358,12 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		if x.write.Cached = nil; op != nil && op.Cache != nil {
 			x.write.Cached = &command.CachedReads{}
 		}
-		v, x.fault = x.m.runWrite(&x.write, spec)
+		x.op, x.write.Later = op, x
+		if v, x.fault = x.m.runWrite(&x.write, spec); x.gap != nil && v.IsError() {
+			x.gap.DropKept()
+			x.gap = nil
+		}
+		x.op = nil
 		if x.write.Denials != nil {
 			x.m.tellDenials(op, &x.write.Caller)
 		}

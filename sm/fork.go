@@ -79,6 +79,7 @@ type Fork struct {
 	drafts  []mvcc.Draft
 	reply   []byte
 	long    *LongReply
+	blocked bool             // the command has found nothing, and its client waits
 	effects []func(*LocalOp) // on this node, for the moment at which the result is applied
 }
 
@@ -147,7 +148,7 @@ func (f *Fork) run(real *Machine, j *Job, refused *refusals) (err error) {
 	if err := x.transact(f.keys.Tx, &op); err != nil {
 		return err
 	}
-	f.reply, f.long = x.local.Out, op.Long
+	f.reply, f.long, f.blocked = x.local.Out, op.Long, op.Blocked
 	m.Lookups.Add(f.keys.Tx.Lookups())
 	hits, misses := m.Lookups.Load()
 	f.effects = append(f.effects, func(*LocalOp) { real.Lookups.Add(keyspace.Lookups{Hits: hits, Misses: misses}) })
@@ -187,15 +188,15 @@ func (m *Machine) UpToDate(f *Fork) bool {
 	return m.RLock() && m.Space().UpToDate(&f.result, m.LogTime())
 }
 
-// Parts yields the requests that fill the drafts, each with edits of about that weight. A request is valid until the next one.
-func (f *Fork) Parts(weight int) iter.Seq[[]byte] {
+// Parts yields the requests that fill the drafts, each with edits of about that cost. A request is valid until the next one.
+func (f *Fork) Parts(cost int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var request, body []byte
 		var count, before uint64
-		room := weight
+		room := cost
 		send := func() bool {
 			request = append(appendNumbers(appendJob(request[:0], requestPart, f.job), count), body...)
-			body, count, room = body[:0], 0, weight
+			body, count, room = body[:0], 0, cost
 			return yield(request)
 		}
 		for n, d := range f.drafts {
@@ -208,7 +209,7 @@ func (f *Fork) Parts(weight int) iter.Seq[[]byte] {
 					}
 					begin()
 				}
-				body, before, room = appendEdit(body, e, before), e.Major, room-e.Weight()
+				body, before, room = appendEdit(body, e, before), e.Major, room-d.Cost(e)
 			}
 			body = append(body, 0)
 		}

@@ -44,14 +44,14 @@ type LocalOp struct {
 	Kind  OpKind
 
 	Again    bool // OpRequest: a command that waits is tried again
-	Patient  bool // OpRead, or OpRequest of a MULTI: the owner runs long reads itself, or calls DropKept
+	Patient  bool // the owner runs long reads itself, or calls DropKept
 	Discreet bool // OpRead: see keyspace.View
 	Blocked  bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 
 	End   int        // set by the Machine: where this op's reply ends in Out
 	Rev   uint64     // set by the Machine: the main revision the request took, 0 for none
 	Late  *LateRead  // set by the Machine: this OpRead was put off, since it is long or the replies of the batch are
-	Long  *LongReply // set by the Machine: the beginning of a long reply to a MULTI; Out has its end. Nil: Out has all of it
+	Long  *LongReply // set by the Machine: the beginning of a long reply to a request; Out has its end. Nil: Out has all of it
 	Large *Large     // OpRequest: nil unless the request is large
 
 	Cache any   // the cache in which the client keeps replies, or nil: see Options.Cached

@@ -60,6 +60,20 @@ func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 	return v
 }
 
+// KeepString implements command.Later.
+func (x *execution) KeepString(key []byte, length int) bool {
+	if length <= quickReplyMax || x.op == nil || !x.op.Patient || x.space.Slots() != nil { // see queuedRead
+		return false
+	}
+	args, view := x.local.CopyArgs([][]byte{[]byte("GET"), key}), x.write.Tx.View()
+	view.Reuse(x.write.Tx.Loaded())
+	if kept := view.Keep(args, []int{1}); kept != nil {
+		kept.Looked = true
+		x.gap = &LocalOp{Kind: OpRead, Proto: x.op.Proto, Spec: x.m.o.Table.Lookup(args[0]), Args: args, Late: &LateRead{Kept: kept}}
+	}
+	return x.gap != nil
+}
+
 // DropKept releases the keys of the op's reads that were put off, if nobody will run them.
 func (op *LocalOp) DropKept() {
 	if op.Late != nil {

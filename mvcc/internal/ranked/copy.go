@@ -1,0 +1,66 @@
+package ranked
+
+import (
+	"encoding/binary"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
+)
+
+// CopyFrom returns a new tree with the entries of a tree in any forest. It copies whole leaves, which is some fifty times as quick as Put.
+func (f *Forest) CopyFrom(from *Forest, r Root) Root {
+	f.grown = 0
+	switch {
+	case r.many:
+		top := f.copyNode(from, from.root(r), r.layout)
+		r.at = f.takeRow(row{top, f.grown})
+	case r.at != 0:
+		r.at = f.copyLeaf(from, r.at, r.layout)
+	}
+	return r
+}
+
+func (f *Forest) copyNode(from *Forest, n *node, l Layout) *node {
+	c := f.newNode(n.kids == nil)
+	c.n, c.total, c.count, c.major = n.n, n.total, n.count, n.major
+	for i := range n.n {
+		if n.kids != nil {
+			c.kids[i] = f.copyNode(from, n.kids[i], l)
+		} else {
+			c.leaf[i] = f.copyLeaf(from, n.leaf[i], l)
+		}
+	}
+	return c
+}
+
+func (f *Forest) copyLeaf(from *Forest, ref uint32, l Layout) uint32 {
+	const behindRefs = 4 // the other forest's writer may be counting them
+	b := from.leaf(ref)
+	to, mine := f.slot(b.used())
+	copy(mine[behindRefs:], b[behindRefs:b.used()])
+	f.sized(mine)
+	mine.setRefs(1)
+	for off := l.head(); mine.blobs() && off < mine.used(); _, off = span(mine, off) {
+		f.copyBlobs(from, mine, l, off)
+	}
+	return to
+}
+
+// copyBlobs gives the entry at off blobs of its own.
+func (f *Forest) copyBlobs(from *Forest, b leaf, l Layout, off int) {
+	own := func(at int, ref slab.Ref, n int) {
+		binary.LittleEndian.PutUint64(b[at:], uint64(f.addBlob(from.blob(ref, n))))
+	}
+	out := b.outsideOf(l, off)
+	at, _ := span(b, off)
+	_, at = b.majorAt(l, at, 0)
+	_, at = b.nameAt(l, at)
+	if out.name != 0 {
+		own(at, out.name, out.nameLen)
+		at += refBytes
+	} else {
+		at += out.nameLen
+	}
+	if out.value != 0 {
+		own(at, out.value, out.valueLen)
+	}
+}
