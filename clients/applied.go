@@ -44,7 +44,8 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 func (svc *Service) Join(m *sm.Machine) {
 	svc.machine = m
 	svc.large = large.New(large.Options{
-		Life: svc.life, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, Holds: &svc.holds, Estimate: svc.clock.Estimate, Heavy: svc.pool.Run,
+		Life: svc.life, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, Holds: &svc.holds, Estimate: svc.clock.Estimate,
+		Heavy: svc.pool.Run, Long: svc.pool.Long,
 	})
 	m.ShowScripts(scriptWitness{svc})
 }

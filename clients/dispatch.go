@@ -133,8 +133,8 @@ func (s *Session) route(e *entry, args [][]byte) {
 		s.stageRead(e, args)
 	case e.Read != nil && e.isLong(args):
 		var op readOp
-		s.describeRead(&op, e, args)
-		s.readLong(op)
+		s.describeRead(&op, e, s.keepArgs(args))
+		s.readKept(op)
 	case e.Read != nil:
 		s.queueCommand(e, args)
 	default:

@@ -156,19 +156,21 @@ type largeJob struct {
 	ended   chan bool // of each proposal: whether the client has its reply
 }
 
-// stageBeside begins a write that is large for certain. op is as for a staged one.
-func (s *Session) stageBeside(request []byte, op sm.LocalOp) {
-	op.Kind, op.Owner, op.Proto = sm.OpRequest, s.owner(), s.proto
+// stageBeside begins a write that is large for certain. Its op is as for a staged one.
+func (s *Session) stageBeside(job sm.Job) {
+	job.Op.Kind, job.Op.Owner, job.Op.Proto = sm.OpRequest, s.owner(), s.proto
 	s.pendingWrites++
-	s.startJob(request, op)
+	s.startJob(job)
 }
 
-func (s *Session) startJob(request []byte, op sm.LocalOp) {
+func (s *Session) startJob(job sm.Job) {
+	op := job.Op
 	dropped := max(len(op.Args)-argsShownMax, 0)
 	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
 	j := &largeJob{s: s, op: op, dropped: dropped, start: s.svc.mono(), ended: make(chan bool, 1)}
 	s.parked, s.large.alone, s.large.job, s.large.doubts = true, true, j, 0
-	s.svc.large.Start(sm.Job{Request: request, Op: op, Few: s.svc.limits.Load().Few}, j)
+	job.Op, job.Few = op, s.svc.limits.Load().Few
+	s.loop.post(func() { s.svc.large.Start(job, j) }) // when the loop is done with the arguments
 }
 
 // Propose implements large.Client.
@@ -214,7 +216,7 @@ func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *delivery, mute b
 	op.Large = nil
 	switch undone := d.err.IsNone() && with.Undone; {
 	case j == nil && undone:
-		s.startJob(with.Request, *op)
+		s.startJob(sm.Job{Request: with.Request, Op: *op})
 	case j == nil:
 		s.loop.deliverTo(s, op, reply, d, mute)
 	case undone:

@@ -207,7 +207,7 @@ func (s *Session) goOn() resp.Value {
 	if s.large.way == large.Beside {
 		op := sm.LocalOp{Ready: slots(x.ops), Patient: true}
 		s.keepsOp(&op)
-		s.stageBeside(sm.AppendMulti(nil, x.guards, x.ops), op)
+		s.stageBeside(sm.Job{Request: sm.AppendMulti(nil, x.guards, x.ops), Op: op})
 		return resp.None
 	}
 	s.beginRequest()

@@ -26,7 +26,13 @@ func (e *entry) mayRide() bool { return e.name != "scan" && e.name != "sort" && 
 
 // readLong runs a walk over many keys on the pool, after a ReadIndex of its own. The session waits for it.
 func (s *Session) readLong(op readOp) {
-	op.s, op.args = s, argv.Clone(op.args)
+	op.args = argv.Clone(op.args)
+	s.readKept(op)
+}
+
+// readKept is readLong for arguments that stay as they are.
+func (s *Session) readKept(op readOp) {
+	op.s = s
 	s.pendingReads++
 	s.parked = true
 	begin := func(err error) {

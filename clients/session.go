@@ -1,11 +1,13 @@
 package clients
 
 import (
+	"bytes"
 	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -45,6 +47,8 @@ type Session struct {
 
 	in     []byte // received; from head on not yet parsed
 	head   int
+	inUse  bool // the present command lies in it,
+	inKept bool // and keeps it: see keepArgs
 	reader resp.Reader
 	out    []byte       // replies to be written when the event ends
 	long   pieces.Queue // replies in front of out, which is not empty then
@@ -133,11 +137,23 @@ func (s *Session) feed(b []byte) {
 		n := s.parse(b)
 		s.in = append(s.in, b[n:]...)
 	} else {
+		if len(s.in)+len(b) > cap(s.in) && len(s.in) > bufferKeepMax { // append would copy a long request five times
+			s.in = append(make([]byte, 0, s.inputRoom(len(b))), s.in...)
+		}
 		s.in = append(s.in, b...)
 		s.measure() // a command that takes too much does not run
 		s.resume()
 	}
 	s.checkQuery()
+}
+
+// inputRoom returns the size of the next buffer for input, when so many bytes do not fit into the present one.
+func (s *Session) inputRoom(more int) int {
+	need := len(s.in) + more
+	if whole := s.head + s.reader.Want(); whole > need { // it is in the middle of a request
+		return min(2*need, whole+whole/4)
+	}
+	return need + need/4
 }
 
 // checkQuery closes a client whose command is too long, or that has sent too much without waiting for replies.
@@ -178,9 +194,13 @@ func (s *Session) resume() {
 	if s.stuck() || len(s.in) == s.head {
 		return
 	}
+	s.inUse = true
 	s.head += s.parse(s.in[s.head:])
+	s.inUse = false
 	switch rest := len(s.in) - s.head; {
 	case s.closed: // by the command itself
+	case s.inKept:
+		s.in, s.head, s.inKept = bytes.Clone(s.in[s.head:]), 0, false
 	case rest == 0:
 		if s.in, s.head = s.in[:0], 0; cap(s.in) > bufferKeepMax {
 			s.in = nil
@@ -214,6 +234,16 @@ func (s *Session) parse(b []byte) int {
 		done += n
 	}
 	return done
+}
+
+// keepArgs returns the arguments of the command that was parsed last, in memory that stays as it is. Very many take too long to copy, so they
+// keep the input buffer, and the list that the reader does not use again.
+func (s *Session) keepArgs(args [][]byte) [][]byte {
+	if len(args) <= argsQuickMax || !s.inUse || 2*s.loop.parsed < len(s.in)-s.head {
+		return argv.Clone(args)
+	}
+	s.inKept = true
+	return args
 }
 
 // protocolError reports a protocol error to the client, behind the replies before it, and closes the session.

@@ -41,7 +41,7 @@ func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.Local
 // stageCommand adds a session's write.
 func (s *Session) stageCommand(e *entry, args [][]byte) {
 	if s.large.way == large.Beside {
-		s.stageBeside(sm.AppendCommand(make([]byte, 0, sm.RequestSize(args)), s.db, args), sm.LocalOp{Spec: e.Spec, Args: args})
+		s.stageBeside(sm.Job{DB: s.db, Args: s.keepArgs(args), Op: sm.LocalOp{Spec: e.Spec, Args: args}})
 		return
 	}
 	l := s.loop

@@ -66,6 +66,7 @@ func tipsSum() []string { return []string{"request_policy:multi_shard", "respons
 
 func del(c *WriteCall) (resp.Value, error) {
 	n := 0
+	c.Tx.MakeRoom(c.Len() - 1)
 	for _, key := range c.From(1) {
 		if c.Tx.Delete(key) {
 			c.Tx.Notify(keyspace.ClassGeneric, "del", key)

@@ -9,6 +9,7 @@ package command
 import (
 	"bytes"
 	"math"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -156,6 +157,9 @@ func (k Keys) Positions(dst []int, args [][]byte) []int {
 	last := k.Last
 	if last < 0 {
 		last += len(args)
+	}
+	if last-k.First > 64 {
+		dst = slices.Grow(dst, (last-k.First)/k.Step+1)
 	}
 	for i := k.First; i <= last && i < len(args); i += k.Step {
 		dst = append(dst, i)

@@ -273,6 +273,7 @@ func zRangeStore(c *WriteCall) (resp.Value, error) {
 	var list []keyspace.Scored
 	if ok {
 		from, to := r.ranks(z)
+		c.Tx.Expect(to - from)
 		list = make([]keyspace.Scored, 0, to-from)
 		r.walk(z, from, to, func(name []byte, score float64) {
 			list = append(list, keyspace.Scored{Name: name, Score: score})

@@ -45,6 +45,7 @@ func (tx *Tx) AddToDraft(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
 }
 
 func (tx *Tx) edit(it *mvcc.Item, edits []mvcc.Edit) bool {
+	tx.mv.Reserve(len(edits))
 	for i := range edits {
 		e := &edits[i]
 		if e.Side && e.Kind == mvcc.EditPut && e.Major == sideHead {

@@ -93,6 +93,16 @@ func (tx *Tx) Try(changes, steps int64) {
 	}
 }
 
+// Expect ends a trial at once if it is too small for n changes.
+func (tx *Tx) Expect(n int) { tx.mv.Expect(n) }
+
+// expectPops is Expect for a pop, which is large even if its only change is the end of its key.
+func (tx *Tx) expectPops(n int) {
+	if tx.Since(SemanticsOfLongPops) {
+		tx.mv.Expect(n)
+	}
+}
+
 // TrialSteps returns how many steps a script may take if the request is a trial, or 0.
 func (tx *Tx) TrialSteps() int64 { return tx.space.budget.trial }
 

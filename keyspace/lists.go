@@ -227,14 +227,18 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 	if !l.live {
 		return 0
 	}
-	var found []mvcc.Element
+	type place struct {
+		major    uint64
+		fraction string
+	}
+	var found []place
 	limit := max(count, -count)
 	if count == math.MinInt64 {
 		limit = math.MaxInt64
 	}
 	collect := func(e *mvcc.Element) bool {
 		if l.is(e, item) {
-			found = append(found, mvcc.Element{Major: e.Major, Name: append([]byte(nil), e.Name...)})
+			found = grown(found, place{e.Major, string(e.Name)})
 		}
 		return count == 0 || int64(len(found)) < limit
 	}
@@ -244,8 +248,8 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 		l.searched().Ascend(0, collect)
 	}
 	l.Reserve(len(found))
-	for _, e := range found {
-		l.remove(e)
+	for _, at := range found {
+		l.remove(mvcc.Element{Major: at.major, Name: []byte(at.fraction)})
 	}
 	return len(found)
 }

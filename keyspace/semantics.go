@@ -60,7 +60,9 @@ const (
 	// SemanticsOfCopies lets a group follow another group, and has the log of changes say when slots come and go.
 	SemanticsOfCopies
 
-	SemanticsOfLongPops // a pop of very many items of a list is one change
+	// SemanticsOfLongPops removes very many items of a list in one change. A trial counts all members that a pop takes, even if they are the
+	// whole key.
+	SemanticsOfLongPops
 
 	semanticsEnd
 )

@@ -46,6 +46,7 @@ func (s *Set) Has(name []byte) bool { return s.lookup(name) != nil }
 // Pop removes n random members, or all if there are fewer. They are valid until the request ends.
 func (s *Set) Pop(n int) [][]byte {
 	n = min(n, s.Len())
+	s.tx.expectPops(n)
 	list := make([][]byte, 0, n)
 	if n > 0 && n == s.Len() {
 		names := arenaFor(n)

@@ -109,6 +109,7 @@ func (tx *Tx) Set(key, value []byte) {
 // SetAll sets every key in pairs to the value that follows it. It first prefetches the keys' memory, since waiting for one after the other
 // would take longer than all other work.
 func (tx *Tx) SetAll(pairs [][]byte) {
+	tx.MakeRoom(len(pairs) / 2)
 	for len(pairs) > 0 {
 		some := pairs[:min(len(pairs), 2*mvcc.PrefetchMax)]
 		var keys [mvcc.PrefetchMax][]byte

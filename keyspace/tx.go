@@ -176,6 +176,13 @@ func (tx *Tx) Delete(key []byte) bool {
 	return tx.mv.Delete(tx.ks, key)
 }
 
+// MakeRoom saves time if up to n keys will change. Few need no more room than a request has anyway.
+func (tx *Tx) MakeRoom(n int) {
+	if n > longMin {
+		tx.mv.MakeRoom(n)
+	}
+}
+
 // Mark returns the present state of the request.
 func (tx *Tx) Mark() (m Mark) {
 	tx.MarkIn(&m)

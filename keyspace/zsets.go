@@ -137,7 +137,7 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 	if n == 0 {
 		return nil
 	}
-	if n < z.Len() && (!highest || n == 1) && !z.tx.mv.Many(n) { // several of the highest are removed in ascending order
+	if z.tx.expectPops(n); n < z.Len() && (!highest || n == 1) && !z.tx.mv.Many(n) { // several of the highest are removed in ascending order
 		z.Reserve(n)
 		list := make([]Scored, n)
 		for i := range list {
@@ -176,16 +176,18 @@ func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
 		return 0
 	}
 	limits := &tx.space.limits
-	names := arenaFor(len(members))
+	names, many := arenaFor(len(members)), tx.mv.Many(len(members))
 	compact := int64(len(members)) <= limits.zsetEntries
 	for i := range members {
-		members[i].Name = names.copy(members[i].Name)
+		if !many { // a fork frees no value that is replaced
+			members[i].Name = names.copy(members[i].Name)
+		}
 		compact = compact && int64(len(members[i].Name)) <= limits.zsetValue
 	}
 	tx.beginStore(len(members))
 	e := tx.newElements(key, mvcc.ZSet)
 	e.make(hintFor(compact))
-	if tx.mv.Many(len(members)) {
+	if many {
 		e.fillScores(members)
 	} else {
 		room := new([8]byte)

@@ -97,15 +97,22 @@ func (tx *Tx) Expect(n int) {
 	}
 }
 
-// Reserve is Expect, and makes room for n changes of elements, or for as many as the allowance permits. It saves time if the number is known beforehand.
+// Reserve is Expect, and MakeRoom for elements. It saves time if the number is known beforehand.
 func (tx *Tx) Reserve(n int) {
-	if tx.Expect(n); tx.s.fork != nil {
-		return
+	tx.Expect(n)
+	tx.elements = roomFor(tx.elements, tx.MakeRoom(n))
+}
+
+// MakeRoom makes room for n changes of keys, or for as many as the allowance permits, and returns for how many.
+func (tx *Tx) MakeRoom(n int) int {
+	if tx.s.fork != nil {
+		return 0
 	}
 	if tx.allowance != nil {
 		n = int(min(int64(n), tx.allowance.Left()/changeCost))
 	}
-	tx.changes, tx.undo, tx.rows, tx.elements = roomFor(tx.changes, n), roomFor(tx.undo, n), roomFor(tx.rows, n), roomFor(tx.elements, n)
+	tx.changes, tx.undo, tx.rows = roomFor(tx.changes, n), roomFor(tx.undo, n), roomFor(tx.rows, n)
+	return n
 }
 
 // MarkIn stores the present place in m, for Rollback.

@@ -73,23 +73,21 @@ const (
 // ErrQuery is a request beyond Limits.Query. As in Redis the connection ends without a reply.
 var ErrQuery = errors.New("resp: request exceeds client-query-buffer-limit")
 
-// span is where an argument lies, from the first byte of its request.
-type span struct{ from, to int }
-
 // Reader takes requests apart. There is one per connection. Between calls it keeps what it learned of
-// an incomplete request, as offsets and not as slices, since the bytes may have moved when more come:
+// an incomplete request, as offsets and not as slices, since the bytes may move when more come:
 //
-//	"*2\r\n$3\r\nGET\r\n$100\r\nab"  gives  pos 22 (behind "$100\r\n"), left 1, bulk 100, spans [8 11]
+//	"*2\r\n$3\r\nGET\r\n$100\r\nab"  gives  pos 22 (behind "$100\r\n"), left 1, bulk 100
 //
-// so each byte is looked at once, however many pieces it came in. The zero Reader is ready.
+// so each byte is checked once, however many pieces it came in. The arguments are listed when all are there. The zero Reader is ready.
 type Reader struct {
 	pos     int  // offset behind the last header or argument that was read
+	first   int  // offset of the first argument's header
+	all     int  // arguments of the request
 	left    int  // arguments yet to come; 0 before their count was read
 	bulk    int  // length of the argument being read, if inBulk
 	inBulk  bool // behind an argument's "$n\r\n"
 	scanned int  // bytes behind pos known to hold no line end
 	want    int
-	spans   []span
 	args    [][]byte
 }
 
@@ -98,7 +96,7 @@ type Reader struct {
 // An empty line and a count of zero or less are taken with no arguments.
 //
 // The arguments alias buf, or memory of their own where an inline command has quotes. The slice that holds
-// them is the Reader's, and good until Next is called again. Calling Next again with the bytes just taken
+// them is the Reader's, and good until Next is called again; with more than 1,024 arguments it is the caller's. Calling Next again with the bytes just taken
 // gives the same request. An error is a ProtocolError or ErrQuery, after which the Reader and the
 // connection are of no use.
 func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byte, n int, err error) {
@@ -121,9 +119,9 @@ func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byt
 // Next has found the request incomplete.
 func (r *Reader) Want() int { return r.want }
 
-// Room returns how many bytes the Reader holds for its lists of arguments, without the buffer that the arguments alias.
+// Room returns how many bytes the Reader holds for its list of arguments, without the buffer that the arguments alias.
 func (r *Reader) Room() int {
-	return cap(r.args)*int(unsafe.Sizeof([]byte{})) + cap(r.spans)*int(unsafe.Sizeof(span{}))
+	return cap(r.args) * int(unsafe.Sizeof([]byte{}))
 }
 
 // Reset forgets an incomplete request and the room for arguments.
@@ -146,7 +144,7 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 		if count <= 0 {
 			return nil, r.take(), nil
 		}
-		r.left = count
+		r.left, r.all, r.first = count, count, r.pos
 	}
 	for r.left > 0 {
 		if !r.inBulk {
@@ -159,19 +157,39 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 			r.want = end + lineEnd + (r.left-1)*bulkMin
 			return nil, 0, nil
 		}
-		if n := len(r.spans); n == cap(r.spans) {
-			r.spans = slices.Grow(r.spans, min(n, r.left)) // append would copy a long list far more often
-		}
-		r.spans = append(r.spans, span{r.pos, end})
 		r.pos, r.inBulk = end+lineEnd, false
 		r.left--
+		r.prepare()
 	}
-	r.args = slices.Grow(r.args, len(r.spans))
-	for _, s := range r.spans {
-		r.args = append(r.args, buf[s.from:s.to:s.to])
+	r.args = slices.Grow(r.args[:0], r.all)
+	for at := r.first; at < r.pos; {
+		n := 0
+		for at++; buf[at] != '\r'; at++ {
+			n = n*10 + int(buf[at]-'0')
+		}
+		at += lineEnd
+		r.args = append(r.args, buf[at:at+n:at+n])
+		at += n + lineEnd
 	}
 	args := r.args
 	return args, r.take(), nil
+}
+
+// A long list of arguments is allocated when one of so many has come. Before that, the count alone would take memory.
+const argsShare = 4
+
+// prepare writes to a long list of arguments while they come. The first write to a page is slow, and an event loop must not do thousands at once.
+func (r *Reader) prepare() {
+	come := r.all - r.left
+	if r.all <= argsKeptMax || come*argsShare < r.all {
+		return
+	}
+	if cap(r.args) < r.all {
+		r.args = make([][]byte, 0, r.all)
+	}
+	for range min(2, r.all-len(r.args)) {
+		r.args = append(r.args, nil)
+	}
 }
 
 // whole is the fast path for the common case: a small and complete request without oddities. It takes less than half the time of the general path. It
@@ -282,9 +300,9 @@ func (r *Reader) take() int {
 	n := r.pos
 	r.pos, r.left, r.scanned, r.want = 0, 0, 0, 0
 	if cap(r.args) > argsKeptMax {
-		r.args, r.spans = nil, nil
+		r.args = nil
 	}
-	r.args, r.spans = r.args[:0], r.spans[:0]
+	r.args = r.args[:0]
 	return n
 }
 

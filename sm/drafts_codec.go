@@ -3,6 +3,7 @@ package sm
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -129,6 +130,9 @@ func (d *decoder) edits(dst []mvcc.Edit) []mvcc.Edit {
 		}
 		if e.Kind < mvcc.EditPut || e.Kind > mvcc.EditCutLast {
 			d.fail()
+		}
+		if len(dst) == cap(dst) {
+			dst = slices.Grow(dst, len(dst)) // append would copy a long list far more often
 		}
 		dst = append(dst, e)
 	}

@@ -20,8 +20,10 @@ var killedInMulti = resp.Error("EXECABORT Transaction discarded because of: Scri
 type Job struct {
 	ID      uint64 // random
 	Request []byte
-	Op      LocalOp // as if the request went to the log
-	Few     int     // the number of changes up to which a request is not large
+	DB      uint32   // with Args instead of Request, which Plan then makes
+	Args    [][]byte // Plan and Fork overwrite the list
+	Op      LocalOp  // as if the request went to the log
+	Few     int      // the number of changes up to which a request is not large
 
 	Scripts   [][]byte // set by Plan: the texts, hashes or names of the scripts that it runs
 	guards    []Guard
@@ -30,7 +32,10 @@ type Job struct {
 
 // Plan returns the keys that a job's commands name, or false if the job cannot run on a fork. It comes before Fork.
 func (m *Machine) Plan(j *Job) (keys []mvcc.Seen, ok bool) {
-	x := execution{m: m, d: decoder{b: j.Request}}
+	if j.Request == nil {
+		j.Request = AppendCommand(make([]byte, 0, RequestSize(j.Args)), j.DB, j.Args)
+	}
+	x := execution{m: m, d: decoder{b: j.Request}, args: j.Args}
 	multi, ops := x.d.byte() == requestMulti, 1
 	if multi {
 		for range x.d.count(guardSizeMin) {
@@ -66,6 +71,7 @@ func (m *Machine) Plan(j *Job) (keys []mvcc.Seen, ok bool) {
 			}
 		}
 	}
+	j.Args = x.args
 	return keys, true
 }
 
@@ -130,7 +136,7 @@ func (f *Fork) run(real *Machine, j *Job, refused *refusals) (err error) {
 	x, op := &m.x, j.Op
 	op.Patient = false
 	x.m, x.space, x.d, x.local, x.listening = m, f.keys.Space, decoder{b: j.Request}, &Local{}, true
-	x.write.Scripting, x.write.Reads = m.scripting, &x.read.Budget
+	x.args, x.write.Scripting, x.write.Reads = j.Args, m.scripting, &x.read.Budget
 	defer func() {
 		reason := recover()
 		switch {

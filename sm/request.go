@@ -112,6 +112,9 @@ func (d *decoder) command(dst [][]byte) (db uint32, args [][]byte) {
 	if n == 0 {
 		d.fail()
 	}
+	if n > cap(dst)-len(dst) { // append would copy a long list again and again
+		dst = append(make([][]byte, 0, len(dst)+n), dst...)
+	}
 	for ; n > 0 && !d.bad; n-- {
 		dst = append(dst, d.bytes())
 	}

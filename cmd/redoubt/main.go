@@ -119,7 +119,7 @@ func serve(set *conf.Set, logger *slog.Logger, lines *logfile.Queue, files descr
 		logger.Debug("the kernel did not grant longer slices of processor time", "err", err)
 	}
 	tuner := newTuner(set)
-	o.Heavy = tuner.Heavy
+	o.Heavy, o.Long = tuner.Heavy, tuner.Long
 	manager := systemd.New(os.Getenv("NOTIFY_SOCKET"))
 	started := manager.Starting("Loading the data, or waiting for a quorum of the cluster")
 	srv, err := open(o, signals, shutdown)

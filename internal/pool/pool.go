@@ -10,6 +10,7 @@ const poolSize = 16
 type Pool struct {
 	slots chan struct{}
 	Heavy func(begins bool) // is called at the beginning and the end of work that takes a processor for long
+	Long  func(begins bool) // the same for a large write, beside the calls of Heavy for its steps
 }
 
 // New returns an empty pool. heavy may be nil.
@@ -17,7 +18,7 @@ func New(heavy func(begins bool)) *Pool {
 	if heavy == nil {
 		heavy = func(bool) {}
 	}
-	return &Pool{slots: make(chan struct{}, poolSize), Heavy: heavy}
+	return &Pool{slots: make(chan struct{}, poolSize), Heavy: heavy, Long: func(bool) {}}
 }
 
 // Run returns at once, and runs fn on a goroutine of its own when a slot is free.

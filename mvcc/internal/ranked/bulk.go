@@ -133,9 +133,29 @@ func (f *Forest) PutAll(r *Root, b *Bulk, was func(i, by int, old *Entry)) {
 		f.putAllBare(r, b, was)
 		return
 	}
-	for at := 0; at < len(b.places); {
-		at += f.putSome(r, b, b.places[at:], was)
+	for at, fetched := 0, 0; at < len(b.places); {
+		n := f.putSome(r, b, b.places[at:], was)
+		if at += n; n == 1 && at >= fetched {
+			fetched = at + f.fetch(*r, b, b.places[at:])
+		}
 	}
+}
+
+// fetch brings the leaves of the first places into the processor's cache, so that it waits for all of them at once. It returns how many.
+func (f *Forest) fetch(r Root, b *Bulk, places []bulkPlace) int {
+	var refs [16]uint32
+	var leaves [len(refs)]leaf
+	n := min(len(places), len(refs))
+	for i, p := range places[:n] {
+		refs[i] = f.reach(f.root(r), r.layout, p.major, b.list[p.at].Name)
+	}
+	for i, ref := range refs[:n] {
+		leaves[i] = f.leaf(ref)
+	}
+	for _, b := range leaves[:n] {
+		b.warm()
+	}
+	return n
 }
 
 // putAllBare puts all into a tree without nodes.
@@ -171,7 +191,14 @@ func (f *Forest) putSome(r *Root, b *Bulk, places []bulkPlace, was func(i, by in
 	p.find(f, top, l, places[0].major, b.list[places[0].at].Name)
 	n := len(places)
 	if next := p; next.next() {
-		n = f.before(next.leaf(), l, b, places)
+		n = f.before(&next, l, b, places)
+	}
+	if e := &b.list[places[0].at]; n == 1 { // one new entry needs no merge
+		at := Spot{path: p, leaf: p.leaf()}
+		if at.spot = f.seek(f.leaf(at.leaf), l, e.Major, e.Name); !at.spot.found {
+			f.PutAt(r, &at, e)
+			return 1
+		}
 	}
 	top = p.own(f)
 	leaves := f.mergeAll(f.ownLeaf(p.leaf(), l), l, b, places[:n], was)
@@ -185,14 +212,13 @@ func (f *Forest) putSome(r *Root, b *Bulk, places []bulkPlace, was func(i, by in
 	return n
 }
 
-// before counts the places in front of a leaf. At least the first one is.
-func (f *Forest) before(ref uint32, l Layout, b *Bulk, places []bulkPlace) int {
-	next := f.leaf(ref)
-	major := next.first(l)
+// before counts the places in front of the leaf at the end of a path. At least the first one is.
+func (f *Forest) before(next *path, l Layout, b *Bulk, places []bulkPlace) int {
+	major := next.nodes[next.depth-1].major[next.slots[next.depth-1]]
 	n := 1
 	for ; n < len(places); n++ {
 		p := &places[n]
-		if p.major > major || p.major == major && f.compare(next, l, l.head(), major, b.list[p.at].Name) <= 0 {
+		if p.major > major || p.major == major && f.compare(f.leaf(next.leaf()), l, l.head(), major, b.list[p.at].Name) <= 0 {
 			break
 		}
 	}

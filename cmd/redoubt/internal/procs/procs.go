@@ -17,6 +17,7 @@ const (
 	windowTime = 20 * time.Millisecond
 	restTime   = 5 * windowTime  // between two looks while there are no requests
 	limitTime  = 5 * time.Second // between two looks at the system's limits
+	longLeast  = 5               // processors during long work
 	spareMost  = 0.9             // share of a window that the process may run for one processor to have been enough
 )
 
@@ -27,12 +28,14 @@ type Tuner struct {
 	ended chan struct{}
 
 	allowed   func() int    // returns how many processors the system allows; nil if that never changes
+	machine   int           // processors, whatever the quota
 	lookEvery time.Duration // interval for that question
 
 	mu       sync.Mutex // held while the world stops
 	all      int
 	one      bool // the decider's choice
 	heavy    int  // pieces of work under way that need all processors
+	long     int  // those of them that Long has announced
 	wasHeavy bool // there was such work since the last window, which then says nothing
 	now      int  // the present number of processors
 }
@@ -47,7 +50,7 @@ func New() *Tuner {
 }
 
 func newTuner(set func(int), all int) *Tuner {
-	return &Tuner{set: set, all: all, now: all, stop: make(chan struct{}), ended: make(chan struct{})}
+	return &Tuner{set: set, machine: runtime.NumCPU(), all: all, now: all, stop: make(chan struct{}), ended: make(chan struct{})}
 }
 
 // Counts are a program's counters since its start.
@@ -81,6 +84,22 @@ func (t *Tuner) Heavy(begins bool) {
 		t.heavy--
 	}
 	t.adjust()
+}
+
+// Long is Heavy for work that also keeps apply, the collector and the disk's threads busy. Go lets a goroutine wait for 10 ms when all its
+// processors are taken. So a small machine gets more than it has, and the system shares them.
+func (t *Tuner) Long(begins bool) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	if begins {
+		t.long++
+	} else {
+		t.long--
+	}
+	t.mu.Unlock()
+	t.Heavy(begins)
 }
 
 // Stop sets all processors again, and returns when nothing more will change. Call it after Start.
@@ -158,7 +177,10 @@ func (t *Tuner) wish(one bool) {
 // adjust needs mu.
 func (t *Tuner) adjust() {
 	n := t.all
-	if t.one && t.heavy == 0 {
+	switch {
+	case t.long > 0 && n >= t.machine: // under a quota, more threads would be stopped for the rest of its period
+		n = max(n, longLeast)
+	case t.one && t.heavy == 0:
 		n = 1
 	}
 	if n != t.now {
