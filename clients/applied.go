@@ -44,8 +44,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 func (svc *Service) Join(m *sm.Machine) {
 	svc.machine = m
 	svc.large = large.New(large.Options{
-		Life: svc.life, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, Holds: &svc.holds, Estimate: svc.clock.Estimate,
-		Heavy: svc.pool.Run, Long: svc.pool.Long,
+		Life: svc.life, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, Holds: &svc.holds, Estimate: svc.clock.Estimate, Heavy: svc.pool.Run,
 	})
 	m.ShowScripts(scriptWitness{svc})
 }

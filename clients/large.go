@@ -19,6 +19,10 @@ import (
 const (
 	// doubtTime is for how long a session's pipelines are not interrupted again after that was done for a write that proved small.
 	doubtTime = time.Second
+	// sizeWaitGap is the least time between two waits of a loop to learn the size of a key. Busy pipelines would be slower otherwise.
+	sizeWaitGap = 5 * time.Millisecond
+	// keysWarned is the number of keys above which a write takes some 20 ms in apply.
+	keysWarned = 20_000
 	// pausePoll is how often a job that is ready looks whether CLIENT PAUSE has ended.
 	pausePoll = 10 * time.Millisecond
 	// argsShownMax is how many arguments of a large command are kept for the slow log.
@@ -57,7 +61,7 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	st.way, st.passes = 0, false
 	var ops []queued
 	switch {
-	case s.multi == nil && e.Write != nil && (e.large != 0 || len(args) > few || s.svc.holds.Any()):
+	case s.multi == nil && e.Write != nil && (e.large != 0 || max(len(args), s.loop.parsed/large.BytesOfString) > few || s.svc.holds.Any()):
 		ops = []queued{{e, args}}
 	case s.multi != nil && e.name == "exec":
 		ops = s.multi.ops
@@ -70,7 +74,7 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	if st.held = !passes && s.svc.holds.Any() && slices.ContainsFunc(ops, s.delayed); st.held {
 		return true
 	}
-	way := wayOf(ops, few)
+	way := s.wayOf(ops, few)
 	if way == 0 || e.Flags&command.Blocking != 0 && e.Waits(args) { // see waiter.trial
 		return false
 	}
@@ -110,9 +114,12 @@ func (s *Session) delayed(q queued) bool {
 }
 
 // wayOf returns the way of a command or a transaction, as far as the arguments tell it.
-func wayOf(ops []queued, few int) (way large.Way) {
+func (s *Session) wayOf(ops []queued, few int) (way large.Way) {
 	for _, q := range ops {
 		way = max(way, q.entry.large.Way(q.entry.Spec, q.args, few))
+		if large.BringsLongString(q.entry.Spec, q.args, few) && !s.svc.writer.Evicts() { // only the usual way makes room for it
+			way = large.Beside
+		}
 	}
 	if len(ops) > few {
 		way = large.Beside
@@ -127,11 +134,33 @@ func (s *Session) likelyLarge(ops []queued, few int) bool {
 		case kind == large.Script && s.svc.large.Scripts.Trusted(q.args[1]), kind.Way(q.entry.Spec, q.args, few) == 0:
 		case s.svc.mono() < s.large.doubts:
 			return false
-		case kind == large.Script || kind.Elements(s.svc.machine, s.db, q.entry.Spec, q.args) > few:
+		case kind == large.Script || kind.Elements(s.svc.machine, s.db, q.entry.Spec, q.args, s.loop.mayWaitForSize) > few:
 			return true
 		}
 	}
 	return false
+}
+
+// mayWaitForSize lets the loop wait for the store's lock once in sizeWaitGap.
+func (l *loop) mayWaitForSize() bool {
+	now := l.svc.mono()
+	if now < l.sizeWaitAt {
+		return false
+	}
+	l.sizeWaitAt = now + int64(sizeWaitGap)
+	return true
+}
+
+// warnOfKeys tells the operator about a write that names so many keys that all clients will notice it.
+func (s *Session) warnOfKeys(e *entry, args [][]byte) {
+	l, now := s.loop, s.svc.mono()
+	if len(args) <= keysWarned || now < l.keysWarnAt {
+		return
+	}
+	if keys := len(e.Keys.Positions(nil, args)); keys > keysWarned {
+		l.keysWarnAt = now + int64(time.Minute)
+		s.svc.log.Warn("A write names very many keys, and all clients wait for it. Send fewer in each command", "command", e.name, "keys", keys, "client", s.info.id)
+	}
 }
 
 // beginRequest stages what goes in front of a command or a transaction.

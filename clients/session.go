@@ -3,6 +3,7 @@ package clients
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	aheadOfRepliesMax = 4 << 20
 	// bufferKeepMax is the largest buffer an idle session keeps.
 	bufferKeepMax = 64 << 10
+	// inputKeptLeast is the length from which a command may keep the input buffer.
+	inputKeptLeast = 256 << 10
 )
 
 // replyMode is CLIENT REPLY's.
@@ -236,13 +239,15 @@ func (s *Session) parse(b []byte) int {
 	return done
 }
 
-// keepArgs returns the arguments of the command that was parsed last, in memory that stays as it is. Very many take too long to copy, so they
-// keep the input buffer, and the list that the reader does not use again.
+// keepArgs returns the arguments of the command that was parsed last, in memory that stays as it is. A long command takes too long to copy, so
+// it keeps the input buffer.
 func (s *Session) keepArgs(args [][]byte) [][]byte {
-	if len(args) <= argsQuickMax || !s.inUse || 2*s.loop.parsed < len(s.in)-s.head {
+	if n := s.loop.parsed; n < inputKeptLeast || !s.inUse || 2*n < len(s.in)-s.head {
 		return argv.Clone(args)
 	}
-	s.inKept = true
+	if s.inKept = true; len(args) <= argsQuickMax { // the reader may use a short list again
+		return slices.Clone(args)
+	}
 	return args
 }
 

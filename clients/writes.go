@@ -45,12 +45,17 @@ func (s *Session) stageCommand(e *entry, args [][]byte) {
 		return
 	}
 	l := s.loop
+	s.warnOfKeys(e, args)
 	s.beginRequest()
 	l.stage.body = sm.AppendCommand(l.stage.body, s.db, s.asUser(e, args))
 	op := l.stageOp(sm.OpRequest, s.owner(), s.proto)
 	op.Spec, op.Patient = e.Spec, true
 	if s.svc.stats.Slow.KeepsWrites() || s.svc.stats.Slots.Load() != nil || s.svc.hot.running.Load() != nil {
-		op.Args = l.stage.local.CopyArgs(args)
+		if op.OwnArgs = l.parsed >= inputKeptLeast; op.OwnArgs {
+			op.Args = s.keepArgs(args)
+		} else {
+			op.Args = l.stage.local.CopyArgs(args)
+		}
 	}
 	if w := s.svc.writer; w.Evicts() {
 		l.stage.claim = w.Claim(l.stage.claim, commit.Growth(e.Spec, args))
@@ -123,7 +128,7 @@ func (l *loop) commitOps(from, to int, room commit.Front, c *commit.Claim) {
 	writes := 0
 	for i := from; i < to; i++ {
 		op := &st.ops[i]
-		if op.Args != nil { // of a read, or for the slow log
+		if op.Args != nil && !op.OwnArgs { // of a read, or for the slow log
 			op.Args = batch.Local.CopyArgs(op.Args)
 		}
 		if op.Kind == sm.OpRequest {

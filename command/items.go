@@ -22,6 +22,16 @@ func (c *ReadCall) items(n int) items {
 	return items{list: c.list(n)}
 }
 
+// moreItems is items with a buffer of its own, for a reply with several lists.
+func (c *ReadCall) moreItems() items {
+	if !c.onPool() {
+		return items{}
+	}
+	list := items{encoded: &resp.Reply{Most: c.reply.Most}, proto: c.Proto}
+	list.encoded.Reset(c.Proto)
+	return list
+}
+
 // onPool reports whether the reply is for a client, and may be made without the lock.
 func (c *ReadCall) onPool() bool { return c.View.Pauses && !c.inScript }
 

@@ -128,19 +128,19 @@ func sortInto(c *WriteCall) (resp.Value, error) {
 	if err != nil || store == nil {
 		return sortReply(items), err
 	}
-	var copies [][]byte
-	for _, item := range items {
-		c.Tx.Copies(len(item))
-		copies = append(copies, append([]byte{}, item...))
+	for i, item := range items {
+		if c.Tx.Copies(len(item)); c.Tx.Fork() == nil || s.Get != nil { // a fork frees no collection that is replaced
+			items[i] = append([]byte{}, item...)
+		}
 	}
-	if len(copies) == 0 {
+	if len(items) == 0 {
 		if c.Tx.Delete(store) {
 			c.Tx.Notify(keyspace.ClassGeneric, "del", store)
 		}
 		return resp.Int(0), nil
 	}
 	l := c.Tx.NewList(store)
-	n := l.Push(keyspace.Right, copies...)
+	n := l.Push(keyspace.Right, items...)
 	c.Tx.Notify(keyspace.ClassList, "sortstore", store)
 	return resp.Int(int64(n)), nil
 }

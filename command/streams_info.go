@@ -49,12 +49,7 @@ func xInfoConsumers(c *ReadCall) (resp.Value, error) {
 	if _, ok := s.Group(c.At(3)); !ok {
 		return resp.None, noGroup(c.At(3), c.At(2))
 	}
-	counts := map[string]int64{}
-	s.Pending(c.At(3), keyspace.StreamID{}, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
-		counts[string(p.Consumer)]++
-		return true
-	})
-	now := c.View.Clock()
+	counts, now := s.PendingSummary(c.At(3)).Of, c.View.Clock()
 	var list []resp.Value
 	for _, m := range s.Consumers(c.At(3)) {
 		inactive := int64(-1)
@@ -63,7 +58,7 @@ func xInfoConsumers(c *ReadCall) (resp.Value, error) {
 		}
 		list = append(list, resp.Map(
 			resp.BulkString("name"), resp.Bulk(m.Name),
-			resp.BulkString("pending"), resp.Int(counts[string(m.Name)]),
+			resp.BulkString("pending"), resp.Int(int64(counts[string(m.Name)])),
 			resp.BulkString("idle"), resp.Int(max(now-m.Seen, 0)),
 			resp.BulkString("inactive"), resp.Int(inactive)))
 	}
@@ -87,7 +82,7 @@ func xInfoGroups(c *ReadCall) (resp.Value, error) {
 		list = append(list, resp.Map(
 			resp.BulkString("name"), resp.Bulk(g.Name),
 			resp.BulkString("consumers"), resp.Int(int64(s.ConsumerCount(g.Name))),
-			resp.BulkString("pending"), resp.Int(int64(s.PendingCount(g.Name))),
+			resp.BulkString("pending"), resp.Int(int64(s.PendingSummary(g.Name).Count)),
 			resp.BulkString("last-delivered-id"), streamIDBulk(g.Last),
 			resp.BulkString("entries-read"), entriesRead(&g),
 			resp.BulkString("lag"), resp.Int(s.ShownLag(&g))))
@@ -145,7 +140,7 @@ func xInfoStream(c *ReadCall) (resp.Value, error) {
 	s.Range(keyspace.StreamID{}, keyspace.StreamIDMax(), shown, false, func(e *keyspace.StreamEntry) { putEntry(reply, e) })
 	var groups []resp.Value
 	for _, g := range s.Groups() {
-		groups = append(groups, infoGroup(&s, &g, count))
+		groups = append(groups, c.infoGroup(&s, &g, count))
 	}
 	return resp.Map(append(info, resp.BulkString("entries"), reply.Value(), resp.BulkString("groups"), resp.Array(groups...))...), nil
 }
@@ -167,25 +162,28 @@ func entryValue(e *keyspace.StreamEntry) resp.Value {
 }
 
 // infoGroup shows a group with its consumers. It has the first count entries of each list of pending ones.
-func infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) resp.Value {
+func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) resp.Value {
 	members := s.Consumers(g.Name)
 	place := make(map[string]int, len(members))
 	for i := range members {
 		place[string(members[i].Name)] = i
 	}
-	of, counts, total := make([][]resp.Value, len(members)), make([]int64, len(members)), int64(0)
-	var pending []resp.Value
+	of, counts, total := make([]items, len(members)), make([]int64, len(members)), int64(0)
+	for i := range of {
+		of[i] = c.moreItems()
+	}
+	pending := c.moreItems()
 	s.Pending(g.Name, keyspace.StreamID{}, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
 		delivered, times := resp.Int(p.Delivered), resp.Int(int64(p.Deliveries))
 		if total++; total <= count {
-			pending = append(pending, resp.Array(streamIDBulk(p.ID), resp.Bulk(p.Consumer), delivered, times))
+			pending.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), delivered, times)
 		}
 		i, owned := place[string(p.Consumer)]
 		if !owned {
 			return true
 		}
 		if counts[i]++; counts[i] <= count {
-			of[i] = append(of[i], resp.Array(streamIDBulk(p.ID), delivered, times))
+			of[i].addArray(streamIDBulk(p.ID), delivered, times)
 		}
 		return true
 	})
@@ -200,7 +198,7 @@ func infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) 
 			resp.BulkString("seen-time"), resp.Int(m.Seen),
 			resp.BulkString("active-time"), resp.Int(active),
 			resp.BulkString("pel-count"), resp.Int(counts[i]),
-			resp.BulkString("pending"), resp.Array(of[i]...))
+			resp.BulkString("pending"), of[i].array())
 	}
 	return resp.Map(
 		resp.BulkString("name"), resp.Bulk(g.Name),
@@ -208,6 +206,6 @@ func infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) 
 		resp.BulkString("entries-read"), entriesRead(g),
 		resp.BulkString("lag"), resp.Int(s.ShownLag(g)),
 		resp.BulkString("pel-count"), resp.Int(total),
-		resp.BulkString("pending"), resp.Array(pending...),
+		resp.BulkString("pending"), pending.array(),
 		resp.BulkString("consumers"), resp.Array(consumers...))
 }

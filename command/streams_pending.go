@@ -92,28 +92,17 @@ func xPending(c *ReadCall) (resp.Value, error) {
 
 // pendingSummary returns how many entries a group has not acknowledged, in total and for each consumer.
 func pendingSummary(s *keyspace.StreamContent, group []byte) resp.Value {
-	total := int64(0)
-	var first, last keyspace.StreamID
-	counts := map[string]int64{}
-	s.Pending(group, first, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
-		if total == 0 {
-			first = p.ID
-		}
-		last = p.ID
-		total++
-		counts[string(p.Consumer)]++
-		return true
-	})
-	if total == 0 {
+	sum := s.PendingSummary(group)
+	if sum.Count == 0 {
 		return resp.Array(resp.Int(0), resp.Null(), resp.Null(), resp.NullArray())
 	}
 	var list []resp.Value
 	for _, m := range s.Consumers(group) {
-		if n := counts[string(m.Name)]; n > 0 {
+		if n := sum.Of[string(m.Name)]; n > 0 {
 			list = append(list, resp.Array(resp.Bulk(m.Name), resp.BulkString(fmt.Sprint(n))))
 		}
 	}
-	return resp.Array(resp.Int(total), streamIDBulk(first), streamIDBulk(last), resp.Array(list...))
+	return resp.Array(resp.Int(int64(sum.Count)), streamIDBulk(sum.First), streamIDBulk(sum.Last), resp.Array(list...))
 }
 
 // claiming says how XCLAIM and XAUTOCLAIM change a pending entry.
@@ -175,7 +164,7 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 		return resp.None, Error("ERR Invalid min-idle-time argument for XCLAIM")
 	}
 	at := 5
-	var ids []keyspace.StreamID
+	ids := make([]keyspace.StreamID, 0, c.Len()-at)
 	for ; at < c.Len(); at++ {
 		id, err := streamID(c.At(at), 0)
 		if err != nil {
@@ -192,7 +181,7 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 		s.PutGroup(&g)
 	}
 	now, e := s.Content(), s.EditPending(g.Name)
-	var got []keyspace.StreamID
+	got := ids[:0]
 	for _, id := range ids {
 		if o.claim(c, &now, e, id, c.At(3)) == claimChanged {
 			got = append(got, id)
@@ -316,7 +305,7 @@ func xAutoClaim(c *WriteCall) (resp.Value, error) {
 	}
 	now := s.Content()
 	looks := count * autoClaimLooks
-	var ids, got, gone []keyspace.StreamID
+	var ids, gone []keyspace.StreamID
 	next := keyspace.StreamID{}
 	now.Pending(g.Name, from, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
 		if looks == 0 || count == 0 {
@@ -330,7 +319,7 @@ func xAutoClaim(c *WriteCall) (resp.Value, error) {
 		}
 		return true
 	})
-	e := s.EditPending(g.Name)
+	e, got := s.EditPending(g.Name), ids[:0]
 	for _, id := range ids {
 		switch o.claim(c, &now, e, id, c.At(3)) {
 		case claimChanged:

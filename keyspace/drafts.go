@@ -45,7 +45,6 @@ func (tx *Tx) AddToDraft(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
 }
 
 func (tx *Tx) edit(it *mvcc.Item, edits []mvcc.Edit) bool {
-	tx.mv.Reserve(len(edits))
 	for i := range edits {
 		e := &edits[i]
 		if e.Side && e.Kind == mvcc.EditPut && e.Major == sideHead {
@@ -60,6 +59,17 @@ func (tx *Tx) edit(it *mvcc.Item, edits []mvcc.Edit) bool {
 		}
 	}
 	return true
+}
+
+// editForGood is edit for a stream, when nothing will be undone. No client has to hear of each run of pending entries, so those are quicker.
+func (tx *Tx) editForGood(it *mvcc.Item, edits []mvcc.Edit) {
+	for i := range edits {
+		if e := &edits[i]; i > 0 && e.Side && e.Major == sideRun && e.Kind <= mvcc.EditRemove {
+			tx.mv.EditSideForGood(it, e)
+		} else {
+			tx.edit(it, edits[i:i+1])
+		}
+	}
 }
 
 // KeepDrafts prolongs the life of a job's drafts when half of it has passed.
@@ -92,7 +102,10 @@ func (tx *Tx) Accept(job uint64, r *Result) bool {
 	for i := range r.Writes {
 		w := &r.Writes[i]
 		ok := (w.Attr.Lease == 0 || tx.HasLease(w.Attr.Lease)) && tx.mv.Write(w, draftKey(job, w.Draft))
-		if it, _ := tx.mv.Lookup(tx.mv.Keyspace(w.DB), w.Key); !ok || !tx.edit(&it, w.Edits) {
+		it, _ := tx.mv.Lookup(tx.mv.Keyspace(w.DB), w.Key)
+		if ok && i == len(r.Writes)-1 && it.Type == mvcc.Stream && tx.Since(SemanticsOfLongPops) {
+			tx.editForGood(&it, w.Edits)
+		} else if !ok || !tx.edit(&it, w.Edits) {
 			tx.Forget()
 			return false
 		}

@@ -61,7 +61,7 @@ const (
 	SemanticsOfCopies
 
 	// SemanticsOfLongPops removes very many items of a list in one change. A trial counts all members that a pop takes, even if they are the
-	// whole key.
+	// whole key. The last edits of a result are never refused.
 	SemanticsOfLongPops
 
 	semanticsEnd

@@ -78,6 +78,20 @@ func readPendingRun(list []StreamPending, from StreamID, value []byte) []StreamP
 
 // eachRun calls fn with the runs of a group that may have ids from the given one on. The list is the same slice each time.
 func (c *StreamContent) eachRun(group []byte, from StreamID, fn func(list []StreamPending) bool) {
+	list := make([]StreamPending, 0, runMax)
+	c.storedRuns(group, from, func(name, value []byte) bool {
+		list = readPendingRun(list[:0], runID(name), value)
+		c.countRun(len(list), list[0].Consumer)
+		return fn(list)
+	})
+}
+
+func (c *StreamContent) countRun(ids int, consumer []byte) {
+	c.work().more(ids * (2*stepsOfWalk + len(consumer)/bytesOfStep))
+}
+
+// storedRuns is eachRun without decoding. The names are without that of the group.
+func (c *StreamContent) storedRuns(group []byte, from StreamID, fn func(name, value []byte) bool) {
 	prefix := appendSized(nil, group)
 	begin := appendRunName(prefix[:len(prefix):len(prefix)], from)
 	rank, exact := c.c.Side.Rank(sideRun, begin)
@@ -87,14 +101,8 @@ func (c *StreamContent) eachRun(group []byte, from StreamID, fn func(list []Stre
 		}
 	}
 	c.work().more(stepsOfSort + len(group)/bytesCopiedOfStep)
-	list := make([]StreamPending, 0, runMax)
 	c.c.Side.Ascend(rank, func(e *mvcc.Element) bool {
-		if e.Major != sideRun || !hasPrefix(e.Name, prefix) {
-			return false
-		}
-		list = readPendingRun(list[:0], runID(e.Name[len(prefix):]), e.Value)
-		c.work().more(len(list) * (2*stepsOfWalk + len(list[0].Consumer)/bytesOfStep))
-		return fn(list)
+		return e.Major == sideRun && hasPrefix(e.Name, prefix) && fn(e.Name[len(prefix):], e.Value)
 	})
 }
 
@@ -116,13 +124,43 @@ func (c *StreamContent) Pending(group []byte, from, to StreamID, fn func(*Stream
 	})
 }
 
-// PendingCount returns how many entries a group has not acknowledged.
-func (c *StreamContent) PendingCount(group []byte) (n int) {
-	c.eachRun(group, StreamID{}, func(list []StreamPending) bool {
-		n += len(list)
+// PendingSummary tells how many entries a group has not acknowledged.
+type PendingSummary struct {
+	Count       int
+	Of          map[string]int // by consumer
+	First, Last StreamID
+}
+
+// PendingSummary counts the pending entries of a group.
+func (c *StreamContent) PendingSummary(group []byte) PendingSummary {
+	sum := PendingSummary{Of: map[string]int{}}
+	var lastName, lastValue []byte
+	c.storedRuns(group, StreamID{}, func(name, value []byte) bool {
+		if sum.Count == 0 {
+			sum.First = readPendingRun(nil, runID(name), value)[0].ID
+		}
+		consumer, n := countPendingRun(value)
+		c.countRun(n, consumer)
+		sum.Count, sum.Of[string(consumer)] = sum.Count+n, sum.Of[string(consumer)]+n
+		lastName, lastValue = name, value
 		return true
 	})
-	return n
+	if sum.Count > 0 {
+		list := readPendingRun(nil, runID(lastName), lastValue)
+		sum.Last = list[len(list)-1].ID
+	}
+	return sum
+}
+
+// countPendingRun counts the ids of a run. Each is two numbers, and only the last byte of a number is below 128.
+func countPendingRun(value []byte) (consumer []byte, ids int) {
+	r := sideReader{value}
+	consumer, _, _ = r.bytes(), r.signed(), r.number()
+	more := 0
+	for _, b := range r.b {
+		more += int(b >> 7)
+	}
+	return consumer, (len(r.b) - more) / 2
 }
 
 // PendingEditor changes the pending entries of a group. It keeps the run that it changed last, so changes in the order of ids write each run
@@ -137,7 +175,10 @@ type PendingEditor struct {
 	from   StreamID        // from name; of a run that is not stored, its first id
 	list   []StreamPending // of the present run
 	dirty  bool
-	value  []byte // buffers for a run that is written
+	looked bool     // it is known where the next run begins:
+	last   bool     // there is none,
+	next   StreamID // or at this id
+	value  []byte   // buffers for a run that is written
 	room   []byte
 }
 
@@ -161,7 +202,7 @@ func (e *PendingEditor) seek(id StreamID) {
 	if !exact {
 		rank--
 	}
-	e.held, e.stored, e.from = true, false, id
+	e.held, e.stored, e.looked, e.from = true, false, false, id
 	if run, ok := side.At(rank); ok && run.Major == sideRun && hasPrefix(run.Name, e.prefix) {
 		e.stored = true
 		e.name = append(e.name[:0], run.Name...)
@@ -180,6 +221,13 @@ func (e *PendingEditor) covers(id StreamID) bool {
 	if n := len(e.list); n > 0 && id.Compare(e.list[n-1].ID) <= 0 {
 		return true
 	}
+	if !e.looked {
+		e.findNext()
+	}
+	return e.last || id.Compare(e.next) < 0
+}
+
+func (e *PendingEditor) findNext() {
 	side := e.s.now().Side
 	e.room = appendRunName(append(e.room[:0], e.prefix...), e.from)
 	rank, exact := side.Rank(sideRun, e.room)
@@ -187,7 +235,9 @@ func (e *PendingEditor) covers(id StreamID) bool {
 		rank++
 	}
 	behind, ok := side.At(rank)
-	return !ok || behind.Major != sideRun || !hasPrefix(behind.Name, e.prefix) || id.Compare(runID(behind.Name[len(e.prefix):])) < 0
+	if e.looked, e.last = true, !ok || behind.Major != sideRun || !hasPrefix(behind.Name, e.prefix); !e.last {
+		e.next = runID(behind.Name[len(e.prefix):])
+	}
 }
 
 // place returns where an id is in the present run, or would be.

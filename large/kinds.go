@@ -82,6 +82,20 @@ func (k Kind) Way(s *command.Spec, args [][]byte, few int) Way {
 	return 0
 }
 
+// BytesOfString is how many bytes of a string in a request count as one change.
+const BytesOfString = 256
+
+// BringsLongString reports whether a command gives a key a new value that is large by its length.
+func BringsLongString(s *command.Spec, args [][]byte, few int) bool {
+	switch s.Name {
+	case "SET", "SETNX", "GETSET":
+		return len(args[2])/BytesOfString > few
+	case "SETEX", "PSETEX":
+		return len(args[3])/BytesOfString > few
+	}
+	return false
+}
+
 // count returns how many elements a command of the kind Pops takes at most.
 func count(s *command.Spec, args [][]byte) int64 {
 	at := 2
@@ -118,14 +132,15 @@ func argumentsOfElement(s *command.Spec) int {
 	return math.MaxInt // its arguments are no elements
 }
 
-// Elements returns how many elements the keys of a command have now. For commands that are frequent it returns 0 rather than wait for apply.
-func (k Kind) Elements(m *sm.Machine, db uint32, s *command.Spec, args [][]byte) (n int) {
-	frequent := k == Searches || s.Group == "stream"
-	if frequent && !m.TryRLock() {
+// Elements returns how many elements the keys of a command have now. For commands that are frequent it returns 0 rather than wait for apply,
+// unless mayWait allows that.
+func (k Kind) Elements(m *sm.Machine, db uint32, s *command.Spec, args [][]byte, mayWait func() bool) (n int) {
+	locked := m.TryRLock()
+	if !locked && (k == Searches || s.Group == "stream") && !mayWait() {
 		return 0
 	}
 	defer m.RUnlock()
-	if !frequent && !m.RLock() {
+	if !locked && !m.RLock() {
 		return 0
 	}
 	view := m.View(db, 0, false)

@@ -58,7 +58,6 @@ type Options struct {
 	Holds    *Holds
 	Estimate func() int64      // of log time
 	Heavy    func(work func()) // starts work that needs a processor for long
-	Long     func(begins bool) // is called at the beginning and the end of a job
 }
 
 // Client is the sender of a large request. Its methods run on a goroutine of the job.
@@ -105,8 +104,6 @@ func (r *Runner) Start(request sm.Job, c Client) {
 }
 
 func (j *job) run() {
-	j.o.Long(true)
-	defer j.o.Long(false)
 	var keys []mvcc.Seen
 	var forks bool
 	if j.heavy(func() { keys, forks = j.o.Machine.Plan(&j.Job) }); !forks {

@@ -112,8 +112,12 @@ func (tx *Tx) recordElementGone(handle uint32, k *collection, u *elementUndo) {
 	k.changes++
 	tx.s.endElement(handle, k, &u.old, rev, true)
 	k.modMain, k.modSub = rev.Main, rev.Sub
+	tx.writeElementGone(k, &u.old, u.side, rev)
+}
+
+func (tx *Tx) writeElementGone(k *collection, e *Element, side bool, rev Revision) {
 	from := tx.beginRow(rev)
-	tx.buf = appendElementGone(tx.buf, k, &u.old, u.side, rev)
+	tx.buf = appendElementGone(tx.buf, k, e, side, rev)
 	tx.addRow(rev, from)
 }
 

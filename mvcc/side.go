@@ -78,3 +78,30 @@ func (x *index) elementCount(k *collection) int {
 	}
 	return n
 }
+
+// EditSideForGood is Edit for a put or a removal on the side of a stream, at half the cost. It is not among Changes, and neither it nor an
+// earlier change of the transaction can be undone afterwards.
+func (tx *Tx) EditSideForGood(it *Item, edit *Edit) {
+	tx.cellOf(it, Stream)
+	tx.b.needFormat(sideFormat)
+	s, k, rev := tx.s, tx.s.collection(it.coll), tx.Revision()
+	e, removes := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Main: rev.Main, Sub: rev.Sub}, edit.Kind == EditRemove
+	var at ranked.Spot
+	var old *Element
+	if s.forest.Seek(k.scores, e.Major, e.Name, &at) {
+		old = &at.Entry
+	} else if removes {
+		return
+	}
+	k.changes++
+	s.endElement(it.coll, k, old, rev, removes)
+	s.elementPast(k.past).cell = uint32(it.Ref)
+	k.modMain, k.modSub = rev.Main, rev.Sub
+	if tx.unlisted++; removes {
+		tx.writeElementGone(k, &e, true, rev)
+		s.forest.DeleteAt(&k.scores, &at)
+	} else {
+		tx.writeElement(k, &e, true, rev)
+		s.forest.PutAt(&k.scores, &at, &e)
+	}
+}

@@ -25,7 +25,7 @@ type Tx struct {
 	keptRows [][]byte // values of v rows that were changed in part since: see keepRow
 	sought   sought
 	run      elementRun // see FillDraft
-	unlisted uint32     // its changes, which are not in the list
+	unlisted uint32     // changes that are not in the list, since nothing needs them there
 
 	allowance *Allowance // of the running command; nil if there is none
 	version   uint64     // that the next put gives its key; 0 is the next one. See Write

@@ -43,7 +43,7 @@ type Options struct {
 	// Heavy is called when work begins that keeps a processor busy for long, and when it ends. It must return soon.
 	// It may be nil.
 	Heavy func(begins bool)
-	// Long is like Heavy, for a large write, which keeps several processors busy. It may be nil.
+	// Long is like Heavy, for a command that has been at work for some milliseconds. It may block. It may be nil.
 	Long func(begins bool)
 	// Version is the program's version, as INFO shows it.
 	Version string
@@ -134,9 +134,8 @@ func Open(o Options) (*Server, error) {
 	if o.Commands == nil {
 		o.Commands = command.Families()
 	}
-	if srv.pool = pool.New(o.Heavy); o.Long != nil {
-		srv.pool.Long = o.Long
-	}
+	srv.pool = pool.New(o.Heavy)
+	srv.pool.Long = o.Long
 	srv.writer = commit.New(commit.Options{Conf: srv.conf, Log: srv.log, Clock: srv.clock, Spend: srv.disk.Spend})
 	srv.shards = srv.newShards()
 	var err error

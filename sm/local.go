@@ -45,6 +45,7 @@ type LocalOp struct {
 
 	Again    bool // OpRequest: a command that waits is tried again
 	Patient  bool // the owner runs long reads itself, or calls DropKept
+	OwnArgs  bool // Args stay valid without CopyArgs. Only the server uses it
 	Discreet bool // OpRead: see keyspace.View
 	Blocked  bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 

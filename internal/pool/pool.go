@@ -1,16 +1,22 @@
 // Package pool runs work that is too slow for an event loop. Each piece of work has a goroutine of its own, which ends with it.
 package pool
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // poolSize bounds the goroutines that read the disk or walk many keys for sessions.
 const poolSize = 16
+
+// longTime is far more than a read of the disk takes.
+const longTime = 10 * time.Millisecond
 
 // Pool runs work that is too slow for an event loop. If all slots are taken, the goroutine of the work waits for one, and not the loop.
 type Pool struct {
 	slots chan struct{}
 	Heavy func(begins bool) // is called at the beginning and the end of work that takes a processor for long
-	Long  func(begins bool) // the same for a large write, beside the calls of Heavy for its steps
+	Long  func(begins bool) // is called in addition for work that has taken longTime, and at its end; may be nil
 }
 
 // New returns an empty pool. heavy may be nil.
@@ -18,7 +24,7 @@ func New(heavy func(begins bool)) *Pool {
 	if heavy == nil {
 		heavy = func(bool) {}
 	}
-	return &Pool{slots: make(chan struct{}, poolSize), Heavy: heavy, Long: func(bool) {}}
+	return &Pool{slots: make(chan struct{}, poolSize), Heavy: heavy}
 }
 
 // Run returns at once, and runs fn on a goroutine of its own when a slot is free.
@@ -30,8 +36,26 @@ func (p *Pool) Run(fn func()) {
 			p.Heavy(false)
 			<-p.slots
 		}()
+		if p.Long != nil {
+			defer p.watch()()
+		}
 		fn()
 	}()
+}
+
+// watch tells Long if work takes long. It returns the function for the end of that work.
+func (p *Pool) watch() (end func()) {
+	told := make(chan struct{})
+	timer := time.AfterFunc(longTime, func() {
+		p.Long(true)
+		close(told)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-told
+			p.Long(false)
+		}
+	}
 }
 
 // Aside calls wait, and leaves the caller's slot to other work meanwhile. Only a function that was given to Run may call it.
