@@ -185,3 +185,124 @@ func TestSlowLogCountsArgumentsOfLarge(t *testing.T) {
 	n.ranBeside(t, 1)
 	c.Contains("SLOWLOG GET 1", "... (71 more arguments)")
 }
+
+// A command that may wait runs beside the log if it takes much: at once, or when its elements come.
+func TestLargeTriesOfBlockingCommands(t *testing.T) {
+	n := startForking(t)
+	c, w := n.dial(t), n.wire(t)
+	hears := func(want string) {
+		t.Helper()
+		if r, err := w.Read(); err != nil || talk.Plain(r) != want {
+			t.Fatalf("%.100s, %v; want %.100s", talk.Plain(r), err, want)
+		}
+	}
+	waits := func() { talk.Until(t, "the client waits", func() bool { return n.Count().Blocked == 1 }) }
+	c.Say("ZADD z 1 a 2 b 3 c")
+	c.Say("ZADD z 4 d 5 e 6 f")
+	w.sendAll("BZMPOP 0 2 none z MIN COUNT 5", "ZCARD z")
+	hears("z a 1 b 2 c 3 d 4 e 5")
+	hears("1")
+	n.ranBeside(t, 1)
+
+	item := strings.Repeat("x", 300_000) // so that the reply has pieces
+	c.Say("RPUSH from a b c")
+	for range 5 {
+		w.Send("RPUSH", "from", item)
+		w.Next()
+	}
+	w.sendAll("BLMPOP 0 1 l RIGHT COUNT 6", "PING")
+	waits()
+	c.Say("RENAME from l")
+	hears("l " + strings.Repeat(item+" ", 5) + "c")
+	hears("PONG")
+	n.ranBeside(t, 2)
+
+	c.Say("XGROUP CREATE x g 0 MKSTREAM")
+	w.sendAll("XREADGROUP GROUP g c BLOCK 0 STREAMS x >")
+	waits()
+	c.Say(`EVAL "for i=1,30 do redis.call('XADD','x',i,'f','v') end" 0`)
+	if r, err := w.Read(); err != nil || strings.Count(talk.Plain(r), "f v") != 30 {
+		t.Fatalf("%s, %v", talk.Plain(r), err)
+	}
+	n.ranBeside(t, 3)
+
+	// To search the pending entries is large, though none is idle. Then the result registers the client.
+	w.sendAll("SET pending write", "XREADGROUP GROUP g d CLAIM 999999 BLOCK 0 STREAMS x >")
+	w.Next()
+	waits()
+	n.ranBeside(t, 4)
+	c.Say("XADD x 31 f v")
+	hears("x 31-0 f v 0 0")
+}
+
+// The old value of a long string is sent after the write, from its place in a pipeline or a transaction.
+func TestWritesReplyWithLongStrings(t *testing.T) {
+	n := startNode(t)
+	c, value := n.wire(t), strings.Repeat("0123456789", 300_000)
+	for _, block := range [][]string{
+		{"GETDEL k", "EXISTS k"}, {"GETEX k", "DEL none"}, {"GETEX k EX 0", "GETEX k PXAT 1", "GET k"}, {"GETSET k a", "GETSET k b"}, {"SET k a GET", "SET k b"},
+		{"MULTI", "GETEX k EX 9", "SETRANGE k 1 x", "GETDEL k", "EXEC"}, {"CLIENT REPLY SKIP", "GETDEL k", "PING"},
+	} {
+		replies := func(value string) (all string) {
+			c.Send("SET", "k", value)
+			c.Next()
+			hits, _ := n.machine.Lookups.Load()
+			c.sendAll(append(block, "ECHO end")...)
+			for !strings.HasSuffix(all, "end\n") {
+				all += c.Next() + "\n"
+			}
+			after, _ := n.machine.Lookups.Load()
+			return fmt.Sprint(all, "hits ", after-hits)
+		}
+		short := strings.NewReplacer(value[2:], "23456789", "3000000", "10").Replace(replies(value))
+		if want := replies(value[:10]); short != want {
+			t.Errorf("%s = %.200q, want %q", block, short, want)
+		}
+		talk.Until(t, "no value is kept", func() bool { return n.machine.Space().KeptReads() == 0 })
+	}
+}
+
+func TestLongSetRunsBesideTheLog(t *testing.T) {
+	n := startNode(t, "--large-request-changes", "3000")
+	c, value := n.wire(t), strings.Repeat("0123456789", 80_000)
+	c.Append("SETEX", "k", "100", value)
+	c.Append("SET", "k", value[1:], "KEEPTTL", "GET")
+	c.Append("SETNX", "k", value)
+	c.sendAll("GET k", "PERSIST k")
+	c.Hears("+ OK", "$ "+value, ": 0", "$ "+value[1:], ": 1")
+	n.ranBeside(t, 3)
+}
+
+// A command that keeps the input buffer is not overwritten by what the client sends behind it.
+func TestLongCommandsKeepTheirArguments(t *testing.T) {
+	c := startNode(t).wire(t)
+	members := make([]string, 40_000)
+	for i := range members {
+		members[i] = fmt.Sprint("member", i)
+	}
+	c.Append(append([]string{"SADD", "s"}, members[:30_000]...)...)
+	for range 3 {
+		c.Append(append([]string{"SMISMEMBER", "s"}, members...)...)
+		c.Append("ECHO", strings.Repeat("x", 1000))
+	}
+	c.sendAll("PING")
+	c.Next()
+	for range 3 {
+		if got := c.Next(); got != "*"+strings.Repeat(" 1", 30_000)+strings.Repeat(" 0", 10_000) {
+			t.Fatalf("%d are members", strings.Count(got, "1"))
+		}
+		c.Next()
+	}
+}
+
+func TestLogWarnsOfVeryManyKeys(t *testing.T) {
+	var log talk.Log
+	c := startNodeLogging(t, &log).dial(t)
+	for _, keys := range []int{keysWarned, keysWarned + 1, keysWarned + 2} {
+		c.Say("SET k 1")
+		c.Want("DEL"+strings.Repeat(" k", keys), "(integer) 1")
+	}
+	if text := log.String(); strings.Count(text, "very many keys") != 1 || !strings.Contains(text, "command=del keys=20001") {
+		t.Errorf("the log has %s", text)
+	}
+}

@@ -20,6 +20,7 @@ type forkRig struct {
 	seed          uint64
 	said          string
 	forks, drafts int
+	few           int // for forks, if it is above three
 }
 
 func newForkRig(r *replicaRig, lines ...string) *forkRig {
@@ -48,12 +49,12 @@ func (r *forkRig) propose(request []byte, large *Large) (reply string, undone bo
 	r.locals[n] = local
 	r.log = append(r.log, entry{n + 1, SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: n, Now: r.now, Seed: r.seed, Count: 1}, request)})
 	r.apply(r.log[n:])
-	return string(local.Out), local.Ops[0].Large != nil && local.Ops[0].Large.Undone
+	return whole(local), local.Ops[0].Large != nil && local.Ops[0].Large.Undone
 }
 
 // prepare runs a request on a fork and writes its drafts.
 func (r *forkRig) prepare(request []byte) *Fork {
-	j := &Job{ID: uint64(len(r.log)), Request: request, Op: LocalOp{Proto: resp.RESP3}, Few: 3}
+	j := &Job{ID: uint64(len(r.log)), Request: request, Op: LocalOp{Proto: resp.RESP3}, Few: max(3, r.few)}
 	keys, ok := r.m.Plan(j)
 	if !ok {
 		return nil

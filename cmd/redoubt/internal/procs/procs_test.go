@@ -207,3 +207,19 @@ func TestTuner(t *testing.T) {
 	none.Start(nil)
 	none.Stop()
 }
+
+// Long work gets spare processors on a small machine, but not beyond a quota.
+func TestLongWork(t *testing.T) {
+	for _, c := range []struct{ machine, allowed, want int }{{2, 2, longLeast}, {16, 16, 16}, {16, 2, 2}} {
+		processors := c.allowed
+		tuner := newTuner(func(n int) { processors = n }, c.allowed)
+		tuner.machine = c.machine
+		tuner.wish(true)
+		if tuner.Long(true); processors != c.want {
+			t.Errorf("%+v: %d processors", c, processors)
+		}
+		if tuner.Long(false); processors != 1 {
+			t.Errorf("%+v: %d processors at the end", c, processors)
+		}
+	}
+}
