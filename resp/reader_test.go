@@ -294,7 +294,7 @@ func TestManyArgumentsInPieces(t *testing.T) {
 			break
 		}
 	}
-	if cap(r.args) > argsKeptMax || cap(r.spans) > argsKeptMax {
+	if cap(r.args) > argsKeptMax {
 		t.Errorf("room for %d arguments is kept", cap(r.args))
 	}
 }
