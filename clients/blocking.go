@@ -45,6 +45,7 @@ type line struct {
 	idle        *seat // no client before this one can be tried now; nil: no client at all
 	tries       int   // number of tries in flight for this line
 	doubtful    int   // clients of this line with a try in flight, for any line, that may find nothing
+	large       bool  // a try in flight for this line may become a job, which later tries would overtake
 	touched     bool  // is in waiters.touched
 }
 
@@ -195,6 +196,7 @@ func (w *waiters) leaveStream(id lineKey) {
 func (w *waiters) beginTry(b *waiter, l *line, doubtful bool) try {
 	b.trying, b.on, b.doubtful = true, l.id, doubtful
 	l.tries++
+	l.large = b.trial && b.typ != mvcc.Stream // the consumers of a group have no order that is worth a wait
 	if doubtful {
 		for i := range b.seats {
 			b.seats[i].line.doubtful++
@@ -213,6 +215,7 @@ func (w *waiters) endTry(b *waiter) {
 		p := &b.seats[i]
 		if p.line.id == b.on {
 			p.line.tries--
+			p.line.large = p.line.large && !b.trial
 		}
 		if b.doubtful {
 			p.line.doubtful--
@@ -272,7 +275,7 @@ func (w *waiters) takeBehind(dst []try, id lineKey, most, certain int) []try {
 	if l == nil || l.doubtful > 0 {
 		return dst
 	}
-	for len(dst) < behindMax && most > 0 {
+	for len(dst) < behindMax && most > 0 && !l.large {
 		b := l.next()
 		if b == nil {
 			break
@@ -372,7 +375,7 @@ func (w *waiters) ready(dst []try, id lineKey, n int) []try {
 	if l == nil {
 		return dst
 	}
-	for n -= l.tries; n > 0; {
+	for n -= l.tries; n > 0 && !l.large; {
 		b := l.nextFor(n)
 		if b == nil {
 			break

@@ -235,6 +235,23 @@ func TestLargeTriesOfBlockingCommands(t *testing.T) {
 	hears("x 31-0 f v 0 0")
 }
 
+// A client whose try has become a job is served before those that began to wait later.
+func TestLargeTryKeepsItsPlace(t *testing.T) {
+	n := startForking(t)
+	c := n.dial(t)
+	var waiting []*wireClient
+	for i, line := range []string{"BLPOP l 0", "BLMPOP 0 1 l LEFT COUNT 5", "BLPOP l 0"} {
+		waiting = append(waiting, n.wire(t))
+		waiting[i].sendAll(line)
+		talk.Until(t, "the client waits", func() bool { return int(n.Count().Blocked) == i+1 })
+	}
+	c.Say("RPUSH from a b c d e f g h")
+	c.Say("RENAME from l")
+	waiting[0].HearsPlain("l a")
+	waiting[1].HearsPlain("l b c d e f")
+	waiting[2].HearsPlain("l g")
+}
+
 // The old value of a long string is sent after the write, from its place in a pipeline or a transaction.
 func TestWritesReplyWithLongStrings(t *testing.T) {
 	n := startNode(t)
