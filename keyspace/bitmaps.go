@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math/bits"
 
@@ -90,7 +91,12 @@ func FirstBit(s []byte, bit byte, from, to int64) int64 {
 		return within(at*8+int64(bits.LeadingZeros8(c)), to)
 	}
 	wide := uint64(flip) * 0x0101010101010101
-	for at++; at+8 <= last; at += 8 {
+	// A stretch of equal bytes equals itself one byte further on, and the processor compares many bytes at once.
+	const stretch = 1024
+	for at++; at+stretch < last && s[at] == flip && bytes.Equal(s[at:at+stretch], s[at+1:at+1+stretch]); {
+		at += stretch
+	}
+	for ; at+8 <= last; at += 8 {
 		if w := binary.BigEndian.Uint64(s[at:]) ^ wide; w != 0 {
 			return at*8 + int64(bits.LeadingZeros64(w))
 		}

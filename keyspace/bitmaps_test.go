@@ -181,3 +181,18 @@ func TestBitOpInPieces(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstBitBehindLongStretches(t *testing.T) {
+	const n = 3100
+	for bit := range byte(2) {
+		for at := range int64(n) {
+			s := bytes.Repeat([]byte{bit - 1}, n)
+			for i := at; i < n; i++ {
+				s[i] ^= 0x10
+			}
+			if got := FirstBit(s, bit, 0, 8*n-1); got != 8*at+3 {
+				t.Fatalf("the first %d is at %d, want %d", bit, got, 8*at+3)
+			}
+		}
+	}
+}

@@ -95,7 +95,7 @@ func (v *View) sort(key []byte, s Sorting) ([][]byte, error) {
 			return nil, err
 		}
 		v.Walked(len(list) * bits.Len(uint(len(list)))) // comparisons
-		v.Apart(func() { slices.SortFunc(list, s.compare) })
+		v.Apart(func() { sortFirst(list, s.end(len(list)), s.compare) })
 	}
 	return v.sorted(s.window(list), s.Get), nil
 }
@@ -193,13 +193,38 @@ func (s *Sorting) compare(a, b sortItem) int {
 
 // window returns the elements that LIMIT selects.
 func (s *Sorting) window(list []sortItem) []sortItem {
-	n := int64(len(list))
-	start := min(max(s.Offset, 0), n)
-	end := n
-	if s.Count >= 0 {
-		end = start + min(s.Count, n-start)
+	return list[min(max(s.Offset, 0), int64(len(list))):s.end(len(list))]
+}
+
+// end returns where the elements that LIMIT selects end, of n.
+func (s *Sorting) end(n int) int {
+	if start := min(max(s.Offset, 0), int64(n)); s.Count >= 0 && s.Count < int64(n)-start {
+		return int(start + s.Count)
 	}
-	return list[start:end]
+	return n
+}
+
+// sortFirst brings the least n items to the front, in order. The rest of the list is undefined afterwards.
+func sortFirst[T any](list []T, n int, compare func(a, b T) int) {
+	if n == 0 {
+		return
+	}
+	have := min(2*n, len(list)) // the first of them are sorted, and the others are candidates
+	slices.SortFunc(list[:have], compare)
+	rest := list[have:]
+	have = n
+	for i := range rest {
+		if compare(rest[i], list[n-1]) >= 0 {
+			continue
+		}
+		if list[have], have = rest[i], have+1; have == 2*n {
+			slices.SortFunc(list[:have], compare)
+			have = n
+		}
+	}
+	if have > n {
+		slices.SortFunc(list[:have], compare)
+	}
 }
 
 func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
