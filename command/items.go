@@ -27,9 +27,22 @@ func (c *ReadCall) moreItems() items {
 	if !c.onPool() {
 		return items{}
 	}
-	list := items{encoded: &resp.Reply{Most: c.reply.Most}, proto: c.Proto}
-	list.encoded.Reset(c.Proto)
-	return list
+	return encodedItems(c.Proto, c.reply.Most)
+}
+
+// items begins a list of about n values. A long one is encoded at once, unless a script reads it.
+func (c *WriteCall) items(n int) items {
+	const encodedLeast = 1000
+	if n < encodedLeast || c.Later == nil {
+		return items{list: make([]resp.Value, 0, n)}
+	}
+	return encodedItems(c.Proto, 0)
+}
+
+func encodedItems(p resp.Protocol, most int64) items {
+	reply := &resp.Reply{Most: most}
+	reply.Reset(p)
+	return items{encoded: reply, proto: p}
 }
 
 // onPool reports whether the reply is for a client, and may be made without the lock.

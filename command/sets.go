@@ -137,15 +137,11 @@ func sPop(c *WriteCall) (resp.Value, error) {
 	if !many {
 		return resp.Bulk(names[0]), nil
 	}
-	return resp.Set(bulks(names)...), nil
-}
-
-func bulks(list [][]byte) []resp.Value {
-	values := make([]resp.Value, len(list))
-	for i, b := range list {
-		values[i] = resp.Bulk(b)
+	reply := c.items(len(names))
+	for _, name := range names {
+		reply.add(resp.Bulk(name))
 	}
-	return values
+	return reply.set(), nil
 }
 
 func sMembers(c *ReadCall) (resp.Value, error) {

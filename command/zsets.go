@@ -230,37 +230,3 @@ func rank(c *ReadCall, reverse bool) (resp.Value, error) {
 	}
 	return resp.Int(int64(n)), nil
 }
-
-// members collects members for a reply: names alone, or names with scores, in pairs or flat.
-type members struct {
-	list          []resp.Value
-	scores, pairs bool
-}
-
-// newMembers returns a members with room for n. The pairs of RESP3 are flat in RESP2.
-func newMembers(n int, scores bool, p resp.Protocol) members {
-	m := members{scores: scores, pairs: scores && p == resp.RESP3}
-	if scores {
-		n *= 2
-	}
-	m.list = make([]resp.Value, 0, n)
-	return m
-}
-
-func (m *members) add(name []byte, score float64) {
-	m.list = append(m.list, resp.Bulk(name))
-	if m.scores {
-		m.list = append(m.list, resp.Double(score))
-	}
-}
-
-func (m *members) reply() resp.Value {
-	if !m.pairs {
-		return resp.Array(m.list...)
-	}
-	list := make([]resp.Value, 0, len(m.list)/2)
-	for i := 0; i < len(m.list); i += 2 {
-		list = append(list, resp.Array(m.list[i:i+2:i+2]...))
-	}
-	return resp.Array(list...)
-}

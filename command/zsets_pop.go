@@ -68,12 +68,14 @@ func zPop(c *WriteCall, highest bool) (resp.Value, error) {
 		return resp.Array(), err
 	}
 	list := takeScored(c, &z, c.At(1), highest, int(min(n, math.MaxInt32)))
-	m := newMembers(len(list), true, c.Proto)
-	m.pairs = m.pairs && many // a single member is not wrapped in another array
-	for _, s := range list {
-		m.add(s.Name, s.Score)
+	if !many { // a single member is not wrapped in another array
+		return resp.Array(resp.Bulk(list[0].Name), resp.Double(list[0].Score)), nil
 	}
-	return m.reply(), nil
+	reply := c.items(2 * len(list))
+	for _, m := range list {
+		reply.addMember(m, true, c.Proto)
+	}
+	return reply.array(), nil
 }
 
 // zMPopArgs reads numkeys at argument i, the keys, MIN or MAX, and the count.
@@ -111,11 +113,11 @@ func popScored(c *WriteCall, keys [][]byte, highest bool, count int) (resp.Value
 		}
 		if z.Exists() {
 			list := takeScored(c, &z, key, highest, count)
-			m := members{scores: true, pairs: true}
-			for _, s := range list {
-				m.add(s.Name, s.Score)
+			reply := c.items(len(list))
+			for _, m := range list {
+				reply.addArray(resp.Bulk(m.Name), resp.Double(m.Score))
 			}
-			return resp.Array(resp.Bulk(key), m.reply()), true, nil
+			return resp.Array(resp.Bulk(key), reply.array()), true, nil
 		}
 	}
 	return resp.NullArray(), false, nil

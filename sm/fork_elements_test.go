@@ -105,3 +105,18 @@ func whole(l *Local) string {
 	}
 	return string(l.Out)
 }
+
+// A long reply to a pop is encoded at once, and is what its values would give.
+func TestLongRepliesOfPops(t *testing.T) {
+	r := newForkRig(newReplica(t), "ZADD z"+counting(" # m#", 1000, 3999), "SADD s"+counting(" m#", 1000, 1999))
+	pairs := func(from int) string { return "*1000\r\n" + counting("*2\r\n$5\r\nm#\r\n,#\r\n", from, from+999) }
+	if got := r.do("ZPOPMIN z 1000"); got != pairs(1000) {
+		t.Errorf("ZPOPMIN = %.60q", got)
+	}
+	if got := r.do("ZMPOP 1 z MIN COUNT 1000"); got != "*2\r\n$1\r\nz\r\n"+pairs(2000) {
+		t.Errorf("ZMPOP = %.60q", got)
+	}
+	if got := r.do("SPOP s 1000"); !strings.HasPrefix(got, "~1000\r\n") || strings.Count(got, "$5\r\nm1") != 1000 {
+		t.Errorf("SPOP = %.60q", got)
+	}
+}
