@@ -158,7 +158,7 @@ func (k Keys) Positions(dst []int, args [][]byte) []int {
 	if last < 0 {
 		last += len(args)
 	}
-	if last-k.First > 64 {
+	if last-k.First > 64 { // append would copy a long list again and again
 		dst = slices.Grow(dst, (last-k.First)/k.Step+1)
 	}
 	for i := k.First; i <= last && i < len(args); i += k.Step {

@@ -142,10 +142,15 @@ func (c *WriteCall) oldString(key []byte) (resp.Value, error) {
 
 // keptString returns a reply with the present value of a key, which a write that follows may free.
 func (c *WriteCall) keptString(key, value []byte) resp.Value {
-	if c.Unheard || c.Later != nil && c.Later.KeepString(key, len(value)) {
+	if c.repliesLater(key, value) {
 		return resp.Raw(nil)
 	}
 	return resp.Bulk(bytes.Clone(value))
+}
+
+// repliesLater reports whether the reply with the present value of a key is left empty, since it is made later or not at all.
+func (c *WriteCall) repliesLater(key, value []byte) bool {
+	return c.Unheard || c.Later != nil && c.Later.KeepString(key, len(value))
 }
 
 func getSet(c *WriteCall) (resp.Value, error) {

@@ -255,8 +255,11 @@ func getEX(c *WriteCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), err
 	}
-	if l == 0 {
-		return c.keptString(c.At(1), value), nil
+	if l == 0 && c.repliesLater(c.At(1), value) {
+		return resp.Raw(nil), nil
+	}
+	if l == 0 { // nothing is written, so the reply needs no copy
+		return resp.Bulk(value), nil
 	}
 	deadline, err := e.deadline(c) // an absent key gives null even if the time is invalid
 	if err != nil {

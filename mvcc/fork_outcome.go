@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// A fork writes a collection of the real store anew only if that has at most rewriteShare elements for each change. Otherwise
-	// a client that fills a key piece by piece would pay for all of it each time.
+	// A fork writes a collection of the real store anew only if that has at most rewriteShare elements for each change. Otherwise a client
+	// that fills a key piece by piece would pay for all of it each time.
 	rewriteShare = 4
 	// rewriteFree is how many elements it copies and writes anyway.
 	rewriteFree = 1000
@@ -167,7 +167,7 @@ func (d Draft) Edits(yield func(*Edit) bool) {
 		return
 	}
 	edit, more := Edit{Kind: EditPut}, true
-	if d.Type == ZSet { // one of its trees is filled at random places, and that by name is the quicker one for it
+	if d.Type == ZSet { // by score: of its two trees, that by name suffers less from a random order
 		d.c.Scores.Ascend(0, func(e *Element) bool {
 			edit.Name, edit.Value = e.Name, binary.BigEndian.AppendUint64(edit.Value[:0], e.Major)
 			return yield(&edit)

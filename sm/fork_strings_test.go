@@ -2,6 +2,8 @@ package sm
 
 import (
 	"math"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,5 +38,17 @@ func TestLongStringsOnForks(t *testing.T) {
 		if got.prepare(AppendCommand(nil, 0, words(line))) != nil {
 			t.Errorf("%s runs on a fork, though it is quick in apply", line)
 		}
+	}
+}
+
+// GETEX without an option counts no steps for its reply, so a block of them must not copy the value again and again.
+func TestRepeatedGetExCopiesNothing(t *testing.T) {
+	r := newForkRig(newReplica(t), "SET k "+strings.Repeat("x", 1<<20))
+	r.m.o.ReplyMax = func() int64 { return 2 << 20 }
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	r.propose(AppendMulti(nil, nil, slices.Repeat([]Op{{Args: words("GETEX k")}}, 2000)), nil)
+	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 1<<30 {
+		t.Errorf("%d MB were allocated", (after.TotalAlloc-before.TotalAlloc)>>20)
 	}
 }

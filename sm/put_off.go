@@ -49,15 +49,22 @@ func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 	}
 	v, kept := x.readOrKeep(spec, op)
 	if kept != nil {
+		x.leaveGap(op, spec, x.args, kept)
+	}
+	return v
+}
+
+// leaveGap has a read make the reply to the present command later. The reads of a MULTI block share a budget.
+func (x *execution) leaveGap(op *LocalOp, spec *command.Spec, args [][]byte, kept *keyspace.KeptKeys) {
+	if x.queue {
 		if x.late == nil {
 			x.late = &keyspace.Budget{}
 			x.late.Reset(x.space.BlockSteps())
 		}
 		kept.Budget = x.late
-		x.read.Budget.Add(keyspace.KeepingSteps(len(spec.Keys.Positions(nil, x.args))))
-		x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(x.args), Late: &LateRead{Kept: kept}}
+		x.read.Budget.Add(keyspace.KeepingSteps(len(spec.Keys.Positions(nil, args))))
 	}
-	return v
+	x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(args), Late: &LateRead{Kept: kept}}
 }
 
 // KeepString implements command.Later.
@@ -65,11 +72,11 @@ func (x *execution) KeepString(key []byte, length int) bool {
 	if length <= quickReplyMax || x.op == nil || !x.op.Patient || x.space.Slots() != nil { // see queuedRead
 		return false
 	}
-	args, view := x.local.CopyArgs([][]byte{[]byte("GET"), key}), x.write.Tx.View()
+	args, view := [][]byte{[]byte("GET"), key}, x.write.Tx.View()
 	view.Reuse(x.write.Tx.Loaded())
 	if kept := view.Keep(args, []int{1}); kept != nil {
 		kept.Looked = true
-		x.gap = &LocalOp{Kind: OpRead, Proto: x.op.Proto, Spec: x.m.o.Table.Lookup(args[0]), Args: args, Late: &LateRead{Kept: kept}}
+		x.leaveGap(x.op, x.m.o.Table.Lookup(args[0]), args, kept)
 	}
 	return x.gap != nil
 }
