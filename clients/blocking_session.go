@@ -261,8 +261,11 @@ func (b *waiter) finishLong(op *sm.LocalOp) {
 		b.finish(bytes.Join(op.Long.Pieces, nil), op.Rev, false)
 		return
 	}
-	b.s.takeLong(append(op.Long.Pieces, nil))
-	b.finish(nil, op.Rev, false)
+	// The last byte goes the usual way, which sends the pieces in front of it. A longer end might begin like an error.
+	pieces := op.Long.Pieces
+	last := pieces[len(pieces)-1]
+	pieces = append(pieces[:len(pieces)-1], last[:len(last)-1], last[len(last)-1:])
+	b.finish(b.s.takeLong(pieces), op.Rev, false)
 }
 
 // forget ends the waiting and sends no reply. It is called for a client that has gone, and by finish. If the client was being tried, the

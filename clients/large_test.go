@@ -3,8 +3,10 @@ package clients
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -321,5 +323,25 @@ func TestLogWarnsOfVeryManyKeys(t *testing.T) {
 	}
 	if text := log.String(); strings.Count(text, "very many keys") != 1 || !strings.Contains(text, "command=del keys=20001") {
 		t.Errorf("the log has %s", text)
+	}
+}
+
+// A reply in pieces leaves without a later reply behind it.
+func TestLongReplyNeedsNoOther(t *testing.T) {
+	n := startForking(t)
+	c, item := n.wire(t), strings.Repeat("x", 700)
+	items := slices.Repeat([]string{item}, 3500)
+	for line, want := range map[string]string{
+		"BLMPOP 0 1 l LEFT COUNT 3500": "l " + strings.Join(items, " "), "LPOP l 3500": strings.Join(items, " "), "GETDEL k": strings.Join(items, ""),
+	} {
+		c.Send(append([]string{"RPUSH", "l"}, items...)...)
+		c.Next()
+		c.Send("SET", "k", strings.Join(items, ""))
+		c.Next()
+		c.Deadline(time.Now().Add(20 * time.Second))
+		c.sendAll(line)
+		if r, err := c.Read(); err != nil || talk.Plain(r) != want {
+			t.Fatalf("%s = %.40s, %v", line, talk.Plain(r), err)
+		}
 	}
 }
