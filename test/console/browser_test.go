@@ -233,7 +233,7 @@ func (b *browser) visit(url string) {
 	b.do("Page.navigate", map[string]any{"url": url})
 }
 
-// resize gives the page a width as on a screen or a phone.
+// resize gives the page a width as on a screen or a phone. It waits for the next frame, since the page hears of the width only then.
 func (b *browser) resize(width int, dark bool) {
 	b.t.Helper()
 	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false})
@@ -242,6 +242,8 @@ func (b *browser) resize(width int, dark bool) {
 		scheme = "dark"
 	}
 	b.do("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}})
+	b.until(fmt.Sprintf("innerWidth === %d", width))
+	b.eval("new Promise(requestAnimationFrame)")
 }
 
 // isDrawn waits until the page shows what it asked for.

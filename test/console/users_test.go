@@ -70,6 +70,14 @@ func withUsers(t *testing.T, b *browser, command string) {
 		b.resize(width, false)
 		b.shot("users-group", width)
 	}
+	for range 10 { // the charts follow each change of width, and do not wait for new figures
+		for _, width := range []int{800, 1280} {
+			b.resize(width, false)
+			if b.eval("[...document.querySelectorAll('.chart')].every(c => +c.firstChild.getAttribute('width') === c.clientWidth)") != true {
+				t.Fatalf("at %d a chart is drawn for another width", width)
+			}
+		}
+	}
 
 	b.click(link("boss: change user"))
 	b.logIn("shop", "s")
