@@ -125,6 +125,28 @@ func TestScoresBehindSort(t *testing.T) {
 	}
 }
 
+// TestDumpBehindSort: a dump has the encoding that SORT left, which differs. That is no finding after the servers have exchanged their dumps.
+func TestDumpBehindSort(t *testing.T) {
+	needRedis(t)
+	p := newPair(t, *server, *pipeline)
+	p.deck(t)
+	for _, s := range p.sides {
+		if err := s.fresh(setting{proto: 2}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// With the lower limit RESTORE keeps the encoding of either dump.
+	if _, err := p.both([]string{"ZADD", "z", "1", "m"}, []string{"SORT", "z", "ALPHA"}, []string{"CONFIG", "SET", "zset-max-listpack-value", "0"}); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, wrong, err := p.exchange(call{args: []string{"DUMP", "z"}}); wrong != "" || err != nil {
+		t.Fatalf("%s %v, want no difference", wrong, err)
+	}
+	if f, err := p.compareState(); f != nil || err != nil {
+		t.Errorf("%+v %v, want no difference", f, err)
+	}
+}
+
 func needRedis(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath(strings.Fields(*against)[0]); err != nil {

@@ -223,7 +223,24 @@ func (p *pair) scan(c call) (want, got wire.Reply, wrong string, err error) {
 }
 
 // exchange gives each server what the other has dumped, in place of its own. The comparison of the whole state sees what became of it.
+// Encodings that SORT has made differ would change sides, so such a value is exchanged twice.
 func (p *pair) exchange(c call) (want, got wire.Reply, wrong string, err error) {
+	if len(c.args) == 2 {
+		asked := []string{"OBJECT", "ENCODING", c.args[1]}
+		encoding, err := p.both(asked)
+		if err != nil {
+			return want, got, "", err
+		}
+		if p.documented(asked, encoding[0][0], encoding[1][0]) { // rowSort
+			if want, got, wrong, err = p.exchangeOnce(c); wrong != "" || err != nil {
+				return want, got, wrong, err
+			}
+		}
+	}
+	return p.exchangeOnce(c)
+}
+
+func (p *pair) exchangeOnce(c call) (want, got wire.Reply, wrong string, err error) {
 	dumps, err := p.both(c.args)
 	if err != nil {
 		return want, got, "", err
