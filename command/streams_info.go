@@ -187,8 +187,9 @@ func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup,
 		}
 		return true
 	})
-	consumers := make([]resp.Value, len(members))
+	consumers, listed := make([]resp.Value, len(members)), min(total, count)
 	for i, m := range members {
+		listed += min(counts[i], count)
 		active := m.Active
 		if active == 0 {
 			active = -1
@@ -199,6 +200,9 @@ func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup,
 			resp.BulkString("active-time"), resp.Int(active),
 			resp.BulkString("pel-count"), resp.Int(counts[i]),
 			resp.BulkString("pending"), of[i].array())
+	}
+	if !c.inScript { // a script counts its replies itself
+		c.View.ListsPending(listed)
 	}
 	return resp.Map(
 		resp.BulkString("name"), resp.Bulk(g.Name),

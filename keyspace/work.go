@@ -117,6 +117,13 @@ func (v *View) Measures(n int) {
 	}
 }
 
+// ListsPending counts n pending entries in a reply. One command may list any number, so they count only if a later one lists some too.
+func (v *View) ListsPending(n int64) {
+	if n > 0 {
+		v.work.budget.owe(int(n) * stepsOfReply)
+	}
+}
+
 // loads counts a value that is read from disk. That differs between members, so it counts for readers only.
 func (v *View) loads(bytes int) {
 	if v.reader {

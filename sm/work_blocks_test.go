@@ -58,6 +58,30 @@ func TestPendingEntriesCountSteps(t *testing.T) {
 	}
 }
 
+// TestListedPendingEntriesCountSteps: one XINFO may list all the pending entries that it can walk over. The next of its block pays for them.
+func TestListedPendingEntriesCountSteps(t *testing.T) {
+	r := newTypedRig(t, NewestSemantics)
+	for i := range 200 {
+		r.do(fmt.Sprint("XADD x ", i+1, " f v"))
+	}
+	for _, line := range []string{"XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "XTRIM x MAXLEN 0", " CONFIG request-steps-max 10000"} {
+		r.do(line)
+	}
+	const all, few = "XINFO STREAM x FULL COUNT 0", "XINFO STREAM x FULL COUNT 1"
+	for _, c := range []struct {
+		block   []string
+		refused bool
+	}{
+		{[]string{all, "XLEN x"}, false},
+		{[]string{few, few}, false},
+		{[]string{all, all}, true},
+	} {
+		if got := r.multi(nil, c.block...); strings.Contains(got, tooSlow) != c.refused {
+			t.Errorf("%q ends with %q", c.block, got[len(got)-40:])
+		}
+	}
+}
+
 // TestReadsBehindRefusedWrites: a block whose writes have used up their steps has few left for its reads.
 func TestReadsBehindRefusedWrites(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
