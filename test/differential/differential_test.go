@@ -98,14 +98,7 @@ func differ(t *testing.T, families string) {
 
 // TestScoresBehindSort: ZSCAN may write a score otherwise than Redis once SORT has read the sorted set, but not another score.
 func TestScoresBehindSort(t *testing.T) {
-	needRedis(t)
-	p := newPair(t, *server, *pipeline)
-	p.deck(t)
-	for _, s := range p.sides {
-		if err := s.fresh(setting{proto: 2}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	p := emptyPair(t)
 	scan := call{args: []string{"ZSCAN", "z", "0"}}
 	replies, err := p.both([]string{"ZADD", "z", "138397933716505024", "m"}, []string{"SORT", "z", "BY", "score"}, scan.args)
 	if err != nil {
@@ -127,14 +120,7 @@ func TestScoresBehindSort(t *testing.T) {
 
 // TestDumpBehindSort: a dump has the encoding that SORT left, which differs. That is no finding after the servers have exchanged their dumps.
 func TestDumpBehindSort(t *testing.T) {
-	needRedis(t)
-	p := newPair(t, *server, *pipeline)
-	p.deck(t)
-	for _, s := range p.sides {
-		if err := s.fresh(setting{proto: 2}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	p := emptyPair(t)
 	// With the lower limit RESTORE keeps the encoding of either dump.
 	if _, err := p.both([]string{"ZADD", "z", "1", "m"}, []string{"SORT", "z", "ALPHA"}, []string{"CONFIG", "SET", "zset-max-listpack-value", "0"}); err != nil {
 		t.Fatal(err)
@@ -145,6 +131,20 @@ func TestDumpBehindSort(t *testing.T) {
 	if f, err := p.compareState(); f != nil || err != nil {
 		t.Errorf("%+v %v, want no difference", f, err)
 	}
+}
+
+// emptyPair returns both servers without keys, for a test that sends its own commands.
+func emptyPair(t *testing.T) *pair {
+	t.Helper()
+	needRedis(t)
+	p := newPair(t, *server, *pipeline)
+	p.deck(t)
+	for _, s := range p.sides {
+		if err := s.fresh(setting{proto: 2}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return p
 }
 
 func needRedis(t *testing.T) {
