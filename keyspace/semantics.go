@@ -64,6 +64,9 @@ const (
 	// whole key. The last edits of a result are never refused.
 	SemanticsOfLongPops
 
+	// SemanticsOfRelease4 has all changes between the releases 0.3.0 and 0.4.0. CHANGELOG.md lists those that users notice.
+	SemanticsOfRelease4
+
 	semanticsEnd
 )
 

@@ -29,6 +29,7 @@ var golden = []string{
 	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
 	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
 	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
+	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
 }
 
 // TestGolden: a log means the same to every version of the program. A member that restarts with a newer one applies again what it had
