@@ -104,6 +104,9 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/status":      "internal/client",
 	"cmd/redoubt/internal/systemd":     "",
 
+	// The client of the tutorial, in a module of its own.
+	"examples/go": "",
+
 	// Rigs for the tests of packages.
 	"test/corpus":    "command keyspace mvcc resp resp/words",
 	"test/redistest": "script/lua",

@@ -48,7 +48,7 @@ func walk(t *testing.T, f func(name string)) {
 		}
 		base := d.Name()
 		if d.IsDir() {
-			if base == ".git" || base == "testdata" || base == "redoubt-data" || base == "out" {
+			if base == ".git" || base == "testdata" || base == "redoubt-data" || base == "out" || base == "node_modules" {
 				return filepath.SkipDir
 			}
 			return nil

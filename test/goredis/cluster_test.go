@@ -26,10 +26,9 @@ func until(t *testing.T, holds func() error) {
 	}
 }
 
-// startGroup is a group of three voters that name each other in CLUSTER SLOTS, the same one first.
-func startGroup(t *testing.T) (nodes map[string]*server, addrs []string) {
+// startGroupAs starts three nodes with a command line, and waits until all of them are voters.
+func startGroupAs(t *testing.T, command string) (nodes map[string]*server, addrs []string) {
 	t.Helper()
-	command := command + " --cluster-enabled yes"
 	nodes = map[string]*server{}
 	for range 3 {
 		s := startAs(t, command)
@@ -45,6 +44,20 @@ func startGroup(t *testing.T) (nodes map[string]*server, addrs []string) {
 			if err != nil || strings.Count(fmt.Sprint(members), "voter") != 3 {
 				return fmt.Errorf("%s: RAFT MEMBERS = %v, %v, want three voters", addr, members, err)
 			}
+			return nil
+		})
+	}
+	return nodes, addrs
+}
+
+// startGroup is a group of three voters that name each other in CLUSTER SLOTS, the same one first.
+func startGroup(t *testing.T) (nodes map[string]*server, addrs []string) {
+	t.Helper()
+	nodes, addrs = startGroupAs(t, command+" --cluster-enabled yes")
+	for _, addr := range addrs {
+		c := redis.NewClient(&redis.Options{Addr: addr})
+		defer c.Close()
+		until(t, func() error {
 			slots, err := c.ClusterSlots(t.Context()).Result()
 			if err != nil || len(slots) != 1 || len(slots[0].Nodes) != 3 || slots[0].Nodes[0].Addr != addrs[0] {
 				return fmt.Errorf("%s: CLUSTER SLOTS = %v, %v, want three nodes, and %s first", addr, slots, err, addrs[0])
