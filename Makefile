@@ -77,7 +77,7 @@ extremes:
 	go test ./test/extremes -count=1 -timeout 0 -v -args -long -within 2s -duration $(DURATION) -seed $(SEED) $(ARGS)
 
 # Random commands here and on redis-server, with the same replies. ARGS="-seed 7 -families lists,sets"
-# AGAINST names the program: a redis-server of 7.0, 8.6 or 8.8, or a valkey-server of 9.1. Its version chooses the commands and the known differences.
+# AGAINST names the program: a redis-server of 7.0, 7.4, 8.6 or 8.8, or a valkey-server of 9.1. Its version chooses the commands and the known differences.
 COMMANDS ?= 1000000
 AGAINST ?= redis-server
 differential:

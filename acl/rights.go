@@ -84,7 +84,7 @@ func (c *Commands) Rights(u *User) *Rights {
 	r := &Rights{}
 	for i := range u.Selectors {
 		s := &u.Selectors[i]
-		if s.allKeys() && s.allChannels() && len(s.Commands) == 1 && s.Commands[0] == "+@all" && s.Databases == nil {
+		if s.allKeys() && s.allChannels() && s.allCommands() && s.Databases == nil {
 			return nil
 		}
 		r.selectors = append(r.selectors, c.compile(s))

@@ -35,6 +35,10 @@ func (e *RuleError) Unwrap() error { return e.Err }
 type Rules struct {
 	Commands *Commands
 	Channels bool // acl-pubsub-default: users, selectors and reset begin with all channels
+
+	// KeepRedundant keeps rules about commands that have no effect, so that ACL GETUSER shows what
+	// was given, as in Redis 7.4.
+	KeepRedundant bool
 }
 
 // NewUser is a user that is off and may do nothing.
@@ -184,7 +188,7 @@ func (r Rules) setSelector(s *Selector, word string) error {
 	case '&':
 		return s.addChannel(word[1:])
 	case '+', '-':
-		return s.setCommand(r.Commands, word)
+		return s.setCommand(r.Commands, word, r.KeepRedundant)
 	}
 	return ErrSyntax
 }
@@ -243,7 +247,10 @@ func isPattern(text string) bool { return !strings.ContainsAny(text, "\x00\t\n\v
 //	-@all +config|get +config       is  -@all +config
 //	+@all -memory|doctor -memory    is  +@all -memory
 //	-@all +@string +get             is  -@all +@string
-func (s *Selector) setCommand(c *Commands, word string) error {
+//
+// With keepRedundant it drops only older rules about the same name or its subcommands, and the last
+// example stays as it is.
+func (s *Selector) setCommand(c *Commands, word string, keepRedundant bool) error {
 	word = strings.ToLower(word)
 	if word[1:] == "@all" {
 		s.Commands = []string{word}
@@ -255,6 +262,12 @@ func (s *Selector) setCommand(c *Commands, word string) error {
 	}
 	if err := c.check(word); err != nil {
 		return err
+	}
+	if keepRedundant {
+		name := word[1:]
+		superseded := func(old string) bool { return old[1:] == name || strings.HasPrefix(old[1:], name+"|") }
+		s.Commands = append(slices.DeleteFunc(s.Commands, superseded), word)
+		return nil
 	}
 	target := c.allowed(s)
 	c.apply(&target, word)

@@ -162,6 +162,12 @@ func (s *Selector) allKeys() bool {
 	return len(s.Keys) == 1 && s.Keys[0] == KeyPattern{"*", ReadKey | WriteKey}
 }
 
+// allCommands reports whether the rules begin with +@all and remove nothing.
+func (s *Selector) allCommands() bool {
+	removes := func(rule string) bool { return strings.HasPrefix(rule, "-") }
+	return len(s.Commands) > 0 && s.Commands[0] == "+@all" && !slices.ContainsFunc(s.Commands, removes)
+}
+
 func (s *Selector) allChannels() bool { return len(s.Channels) == 1 && s.Channels[0] == "*" }
 
 // KeyRules are the selector's patterns of keys as ACL GETUSER shows them.

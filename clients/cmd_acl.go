@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"strconv"
@@ -102,7 +103,21 @@ func aclUsers(s *Session, _ [][]byte) resp.Value {
 	return texts(names)
 }
 
-func aclList(s *Session, _ [][]byte) resp.Value { return texts(userLines(s.svc.users.All())) }
+func aclList(s *Session, _ [][]byte) resp.Value {
+	list := s.svc.users.All()
+	for i, u := range list {
+		list[i] = withDefaultFlags(u)
+	}
+	return texts(userLines(list))
+}
+
+// withDefaultFlags returns a user as Redis 7.4 shows it, where sanitize-payload is the default. The
+// flag has no effect, and is stored only if it was given.
+func withDefaultFlags(u *acl.User) *acl.User {
+	shown := *u
+	shown.Payload = cmp.Or(u.Payload, "sanitize-payload")
+	return &shown
+}
 
 func userLines(list []*acl.User) (lines []string) {
 	for _, u := range list {
@@ -116,7 +131,7 @@ func aclGetUser(s *Session, args [][]byte) resp.Value {
 	if a == nil {
 		return resp.Null()
 	}
-	u := a.User()
+	u := withDefaultFlags(a.User())
 	rules := func(sel *acl.Selector) []resp.Value {
 		fields := []resp.Value{
 			resp.BulkString("commands"), resp.BulkString(strings.Join(sel.Commands, " ")),
@@ -158,6 +173,7 @@ func aclSetUser(s *Session, args [][]byte) resp.Value {
 		if u == nil {
 			u = now.Rules.NewUser(name)
 		}
+		now.Rules.KeepRedundant = true
 		u, err := now.Rules.Set(u, words)
 		if err != nil {
 			return nil, err
@@ -302,7 +318,7 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 func (s *Session) savingUsers(write func(list []*acl.User) resp.Value) resp.Value {
 	list := s.svc.users.All()
 	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
-		return now.Seen(list), nil
+		return now.Saved(list), nil
 	}, func() resp.Value { return write(list) })
 }
 
@@ -329,6 +345,8 @@ func aclLogCommand(s *Session, args [][]byte) resp.Value {
 		list = append(list, resp.Map(
 			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"), text(e.Object),
 			text("username"), text(e.User), text("age-seconds"), resp.Double(now.Sub(e.At).Truncate(time.Millisecond).Seconds()), text("client-info"), text(e.Client),
+			text("entry-id"), resp.Int(e.ID), text("timestamp-created"), resp.Int(e.Created.UnixMilli()),
+			text("timestamp-last-updated"), resp.Int(e.At.UnixMilli()),
 		))
 	}
 	return resp.Array(list...)

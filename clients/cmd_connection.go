@@ -109,7 +109,7 @@ func hello(s *Session, args [][]byte) resp.Value {
 	mode, role := s.svc.node.Role()
 	return resp.Map(
 		resp.BulkString("server"), resp.BulkString("redis"),
-		resp.BulkString("version"), resp.BulkString(declare.RedisVersion),
+		resp.BulkString("version"), resp.BulkString(s.svc.conf.String("announce-redis-version")),
 		resp.BulkString("proto"), resp.Int(int64(proto)),
 		resp.BulkString("id"), resp.Int(int64(s.info.id)),
 		resp.BulkString("mode"), resp.BulkString(mode),

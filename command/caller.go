@@ -85,7 +85,7 @@ type judged struct {
 
 // Call runs a command if the user may run it. Mistakes in the command itself are reported first, as in Redis.
 func (j *judged) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	if builtin, arity := builtIn(argv); builtin != "" && arity.Allows(len(argv)) {
+	if builtin, arity := j.builtIn(argv); builtin != "" && arity.Allows(len(argv)) {
 		if err := j.refuse(strings.ToLower(builtin), nil, argv); err != nil {
 			return ErrorReply(err)
 		}
@@ -100,7 +100,7 @@ func (j *judged) Call(argv [][]byte, p resp.Protocol) resp.Value {
 // Allowed answers redis.acl_check_cmd. The number of arguments does not matter.
 func (j *judged) Allowed(argv [][]byte) bool {
 	name, spec := "", (*Spec)(nil)
-	if builtin, _ := builtIn(argv); builtin != "" {
+	if builtin, _ := j.builtIn(argv); builtin != "" {
 		name = strings.ToLower(builtin)
 	} else {
 		spec = j.Table.Lookup(argv[0])
@@ -162,4 +162,6 @@ func (j *judged) nameOf(spec *Spec, argv [][]byte) string {
 }
 
 // builtInNames returns the commands that scripts have built in, whatever the table.
-func builtInNames() []string { return []string{"PING", "ECHO", "SELECT", "TIME", "DEBUG"} }
+func builtInNames() []string {
+	return []string{"PING", "ECHO", "SELECT", "TIME", "DEBUG", "WAIT", "WAITAOF"}
+}

@@ -77,7 +77,7 @@ func (n *Nested) Call(argv [][]byte, p resp.Protocol) resp.Value {
 
 // admit returns the command that argv names, if it may run now. It returns nil for a command that runBuiltIn runs.
 func (n *Nested) admit(argv [][]byte) (*Spec, error) {
-	if name, arity := builtIn(argv); name != "" {
+	if name, arity := n.builtIn(argv); name != "" {
 		if !arity.Allows(len(argv)) {
 			return nil, errNestedArity
 		}
@@ -191,6 +191,9 @@ func (n *Nested) find(argv [][]byte) (*Spec, error) {
 		return spec, errNestedArity
 	case spec.Flags&NoScript != 0 || spec.IsSession():
 		return spec, errNestedRefused
+	case n.allowsBlocking():
+	case spec.Flags&NoScriptIn70 != 0:
+		return spec, errNestedRefused
 	case spec.Group == streamGroup && spec.Flags&Blocking != 0:
 		if r, _ := args(argv).streamReading(spec.Write != nil); r.blocks { // BLOCK is refused, even if other arguments are wrong too
 			return spec, Error("ERR " + string(argv[0]) + " command is not allowed with BLOCK option from scripts")
@@ -207,12 +210,21 @@ func (n *Nested) since(spec *Spec) bool {
 	return n.View.Semantics() >= spec.Needs
 }
 
+// allowsBlocking reports whether scripts may call all commands that can block, as in Redis 7.4.
+// They never block there.
+func (n *Nested) allowsBlocking() bool {
+	if n.Tx != nil {
+		return n.Tx.Since(keyspace.SemanticsOfRelease4)
+	}
+	return n.View.Since(keyspace.SemanticsOfRelease4)
+}
+
 // Work returns how many steps the last call took, without those for its arguments and its reply.
 func (n *Nested) Work() int { return int(n.work) }
 
 // Known reports whether there is such a command.
 func (n *Nested) Known(argv [][]byte) bool {
-	if name, _ := builtIn(argv); name != "" {
+	if name, _ := n.builtIn(argv); name != "" {
 		return true
 	}
 	_, err := n.find(argv)
@@ -220,7 +232,7 @@ func (n *Nested) Known(argv [][]byte) bool {
 }
 
 // builtIn finds session commands that scripts have built in.
-func builtIn(argv [][]byte) (string, Arity) {
+func (n *Nested) builtIn(argv [][]byte) (string, Arity) {
 	switch name := argv[0]; {
 	case equalFold(name, "PING"):
 		return "PING", Between(1, 2)
@@ -230,6 +242,10 @@ func builtIn(argv [][]byte) (string, Arity) {
 		return "SELECT", Exactly(2)
 	case equalFold(name, "TIME"):
 		return "TIME", Exactly(1)
+	case equalFold(name, "WAIT") && n.allowsBlocking():
+		return "WAIT", Exactly(3)
+	case equalFold(name, "WAITAOF") && n.allowsBlocking():
+		return "WAITAOF", Exactly(4)
 	case len(argv) == 3 && equalFold(name, "DEBUG") && equalFold(argv[1], "PROTOCOL"):
 		return "DEBUG", Exactly(3)
 	}
@@ -238,7 +254,7 @@ func builtIn(argv [][]byte) (string, Arity) {
 
 func (n *Nested) runBuiltIn(argv [][]byte) resp.Value {
 	a := args(argv)
-	switch name, _ := builtIn(argv); name {
+	switch name, _ := n.builtIn(argv); name {
 	case "PING":
 		if a.Len() == 1 {
 			return resp.Simple("PONG")
@@ -248,6 +264,8 @@ func (n *Nested) runBuiltIn(argv [][]byte) resp.Value {
 		return resp.Bulk(a.At(1))
 	case "DEBUG":
 		return ProtocolExample(a.At(2), resp.RESP2) // scripts get neither attributes nor push messages
+	case "WAIT", "WAITAOF":
+		return waitInScript(a)
 	case "TIME":
 		micros := n.micros()
 		for i, number := range [2]int64{micros / 1e6, micros % 1e6} {
@@ -267,6 +285,24 @@ func (n *Nested) runBuiltIn(argv [][]byte) resp.Value {
 		return ErrorReply(errDBIndex)
 	}
 	return resp.OK()
+}
+
+// waitInScript answers WAIT and WAITAOF with zeros. The real numbers differ from node to node, and
+// the script's own writes are not acknowledged before it ends.
+func waitInScript(a args) resp.Value {
+	last := a.Len() - 1
+	for i := 1; i < last; i++ {
+		if _, err := a.Int(i); err != nil {
+			return ErrorReply(err)
+		}
+	}
+	if _, err := a.blockMillis(last); err != nil {
+		return ErrorReply(err)
+	}
+	if a.Is(0, "WAIT") {
+		return resp.Int(0)
+	}
+	return resp.Array(resp.Int(0), resp.Int(0))
 }
 
 func (n *Nested) micros() int64 {

@@ -219,7 +219,7 @@ func sScan(c *ReadCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	n := o.count
-	if s.Ints() { // Redis returns all of it
+	if c.View.ScansWhole(&s, cursor) {
 		n = s.Len()
 	}
 	if c.View.Long(min(n, s.Len())) {
@@ -227,7 +227,7 @@ func sScan(c *ReadCall) (resp.Value, error) {
 	}
 	list := c.items(0)
 	c.View.Seeks()
-	next := s.Scan(cursor, o.count, func(name []byte) {
+	next := s.Scan(cursor, n, func(name []byte) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
 			list.add(resp.Bulk(name))
 		}

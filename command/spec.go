@@ -90,6 +90,7 @@ const (
 	PresentOnly    // a read of something without a past, such as leases: not with AT
 	Undoable       // Internal, but allowed in a MULTI block
 	OneShard       // refused in a cluster of several shards
+	NoScriptIn70   // as NoScript until keyspace.SemanticsOfRelease4; from then on a script gets the reply of a timeout at once
 )
 
 // Arity is how many arguments a command takes, its name included. Max < 0 is no limit.

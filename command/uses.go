@@ -23,8 +23,13 @@ func (t *Table) aclCommands() *acl.Commands {
 	}
 	for _, name := range builtInNames() {
 		categories := acl.Connection | acl.Fast
-		if name == "DEBUG" {
+		switch name {
+		case "DEBUG":
 			categories = acl.Admin | acl.Slow | acl.Dangerous
+		case "WAIT":
+			categories = acl.Connection | acl.Slow
+		case "WAITAOF":
+			categories = acl.Connection | acl.Slow | acl.Blocking
 		}
 		if t.byName[name] == nil {
 			list = append(list, acl.Command{Name: strings.ToLower(name), Categories: categories})

@@ -21,7 +21,7 @@ func zSetPops() []Spec {
 	}
 	block := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "key [key ...] timeout", Summary: summary, Since: "5.0.0", Group: "sorted-set", Complexity: blockCost,
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | NoScript | Blocking, ACL: acl.SortedSet, TimeoutAt: -1, Write: write}
+			Arity: AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | Blocking | NoScriptIn70, ACL: acl.SortedSet, TimeoutAt: -1, Write: write}
 	}
 	return []Spec{
 		pop("ZPOPMIN", "Remove and return members with the lowest scores in a sorted set", zPopMin),

@@ -27,9 +27,7 @@ const whyNewer = "It tunes a part of the other server that is not here."
 // laterDirectives are those that Redis has had since 7.2, and those that only Valkey or KeyDB have.
 func laterDirectives() map[string]elsewhere {
 	return map[string]elsewhere{
-		"locale-collate":           {"", "SORT ALPHA compares as in Redis 7.0."},
-		"set-max-listpack-entries": {"128", "Sets are kept as in Redis 7.0."},
-		"set-max-listpack-value":   {"64", "Sets are kept as in Redis 7.0."},
+		"locale-collate": {"", "SORT ALPHA compares as in Redis 7.0."},
 
 		"hide-user-data-from-log":           {"yes", "The log never shows the data of users."},
 		"rdb-version-check":                 {"strict", "Dumps of every version that is known are read."},

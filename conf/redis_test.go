@@ -122,10 +122,7 @@ func TestDefaultsLikeRedis(t *testing.T) {
 		}
 	}
 	theirs := r.get("*")
-	own := make(map[string]bool)
-	for _, d := range slices.Concat(redoubtDirectives(), etcdDirectives()) {
-		own[d.Name] = true
-	}
+	own := notInRedis70()
 	for name := range ours {
 		if _, known := theirs[name]; !known && !own[name] {
 			t.Errorf("%s stands among Redis' directives, but Redis has none", name)
@@ -138,6 +135,15 @@ func TestDefaultsLikeRedis(t *testing.T) {
 			}
 		}
 	}
+}
+
+// notInRedis70 returns the names of the directives that redis-server 7.0 does not have.
+func notInRedis70() map[string]bool {
+	names := map[string]bool{"set-max-listpack-entries": true, "set-max-listpack-value": true}
+	for _, d := range slices.Concat(redoubtDirectives(), etcdDirectives()) {
+		names[d.Name] = true
+	}
+	return names
 }
 
 // TestChangeLikeRedis sets every directive to many values, here and in redis-server, and compares the errors and the values kept.
@@ -161,10 +167,7 @@ func TestChangeLikeRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own := make(map[string]bool)
-	for _, d := range slices.Concat(redoubtDirectives(), etcdDirectives()) {
-		own[d.Name] = true
-	}
+	own := notInRedis70()
 	for _, d := range Directives() {
 		if own[d.Name] || skip[d.Name] != "" {
 			continue
@@ -237,10 +240,7 @@ func TestChangeSeveralLikeRedis(t *testing.T) {
 // TestGetLikeRedis compares which names a pattern finds.
 func TestGetLikeRedis(t *testing.T) {
 	r := startRedis(t)
-	own := make(map[string]bool)
-	for _, d := range slices.Concat(redoubtDirectives(), etcdDirectives()) {
-		own[d.Name] = true
-	}
+	own := notInRedis70()
 	for _, words := range []string{"*", "max*", "MAX*", "MaxMemory", "slaveof", "*of", "maxmemory maxmemory* bind *of", "maxmemory MAXMEMORY", "m[a-b]x*",
 		"hash-max-ziplist-valu?", "key-load-delay", "key-load-dela?", "nosuch", "nosuch*", "timeout timeout", "include", `max\memory`, `max\memory*`} {
 		args := strings.Fields(words)

@@ -101,7 +101,7 @@ func TestFilesOfEditors(t *testing.T) {
 // TestRewriteKeepsLaterDirectives: the file may go back to the server that knows them.
 func TestRewriteKeepsLaterDirectives(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "redis.conf")
-	lines := "log-format legacy\nset-max-listpack-entries 200\n"
+	lines := "log-format legacy\nevents-per-io-thread 4\n"
 	write(t, path, lines+"maxclients 10\n")
 	changed(t, path)
 	if b, _ := os.ReadFile(path); !strings.HasPrefix(string(b), lines) {

@@ -1,6 +1,11 @@
 package conf
 
-import "math"
+import (
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+)
 
 // redoubtDirectives are those that Redis does not have.
 func redoubtDirectives() []Directive {
@@ -19,6 +24,8 @@ func redoubtDirectives() []Directive {
 			Summary: "Client ports of all first members as host:port, with commas between them. All members must list the same nodes, themselves included, in any order and by any name. When all are there, one of them forms the cluster and the others join it."},
 		{Name: "node-name", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "A name for people, shown beside the node's id."},
+		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active, valid: validVersion,
+			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. It changes no behaviour, and scripts do not see it."},
 		{Name: "heartbeat-interval", Kind: Integer, Min: 10, Max: 5000, Default: "50", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds between two heartbeats of the leader, about a round trip between members. A member uses a new value from its next restart on."},
 		{Name: "election-timeout", Kind: Integer, Min: 50, Max: 50000, Default: "500", Scope: Cluster, Mutable: true, Meaning: Active,
@@ -70,4 +77,15 @@ func redoubtDirectives() []Directive {
 		{Name: "script-memory-max", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "128mb", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Memory that one run of a script may hold."},
 	}
+}
+
+// validVersion accepts what client libraries can parse: three numbers with dots between them.
+func validVersion(value string) error {
+	parts := strings.Split(value, ".")
+	for _, part := range parts {
+		if _, err := strconv.ParseUint(part, 10, 8); err != nil || len(parts) != 3 {
+			return errors.New("a version is three numbers up to 255, such as 7.4.0")
+		}
+	}
+	return nil
 }

@@ -256,29 +256,3 @@ func hintFor(compact bool) uint8 {
 	}
 	return HintLarge
 }
-
-// Encoding returns the name of Redis' internal form for a collection.
-func (v *View) Encoding(it mvcc.Item) string {
-	if it.Type == mvcc.Hash && it.Hint == HintCompact && v.open(it).Volatile > 0 {
-		return "listpackex" // the form with room for deadlines
-	}
-	return encoding(it)
-}
-
-func encoding(it mvcc.Item) string {
-	compact, large := "stream", "stream"
-	switch it.Type {
-	case mvcc.List:
-		compact, large = "quicklist", "quicklist"
-	case mvcc.Set:
-		compact, large = "intset", "hashtable"
-	case mvcc.Hash:
-		compact, large = "listpack", "hashtable"
-	case mvcc.ZSet:
-		compact, large = "listpack", "skiplist"
-	}
-	if it.Hint == HintCompact {
-		return compact
-	}
-	return large
-}

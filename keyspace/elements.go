@@ -20,11 +20,16 @@ type compactLimits struct {
 	hashEntries, hashValue     int64
 	zsetEntries, zsetValue     int64
 	setInts                    int64
+	setEntries, setValue       int64
+	listSize                   int64
 	streamEntries, streamBytes int64
 }
 
 func defaultLimits() compactLimits {
-	return compactLimits{hashEntries: 512, hashValue: 64, zsetEntries: 128, zsetValue: 64, setInts: 512, streamEntries: 100, streamBytes: 4096}
+	return compactLimits{
+		hashEntries: 512, hashValue: 64, zsetEntries: 128, zsetValue: 64, setInts: 512, setEntries: 128, setValue: 64, listSize: -2,
+		streamEntries: 100, streamBytes: 4096,
+	}
 }
 
 // use applies a directive.
@@ -32,6 +37,7 @@ func (l *compactLimits) use(name, value string) {
 	into := map[string]*int64{
 		"hash-max-listpack-entries": &l.hashEntries, "hash-max-listpack-value": &l.hashValue,
 		"zset-max-listpack-entries": &l.zsetEntries, "zset-max-listpack-value": &l.zsetValue,
+		"set-max-listpack-entries": &l.setEntries, "set-max-listpack-value": &l.setValue, "list-max-listpack-size": &l.listSize,
 		"set-max-intset-entries": &l.setInts, "stream-node-max-entries": &l.streamEntries, "stream-node-max-bytes": &l.streamBytes,
 	}[name]
 	if n, err := strconv.ParseInt(value, 10, 64); err == nil && into != nil {

@@ -302,6 +302,7 @@ func decodeText(row []byte) (n savedText, err error) {
 type ScriptLimits struct {
 	Steps, Bytes int64
 	Strict       bool // all work and memory count: SemanticsOfScriptCosts is in force
+	Redis74      bool // redis.REDIS_VERSION is 7.4: SemanticsOfRelease4 is in force
 }
 
 func defaultScriptLimits() ScriptLimits { return ScriptLimits{Steps: 200_000_000, Bytes: 128 << 20} }
@@ -320,14 +321,14 @@ func (l *ScriptLimits) use(name, value string) {
 // ScriptLimits returns the present limits.
 func (tx *Tx) ScriptLimits() ScriptLimits {
 	l := tx.space.scriptLimits
-	l.Strict = tx.Since(SemanticsOfScriptCosts)
+	l.Strict, l.Redis74 = tx.Since(SemanticsOfScriptCosts), tx.Since(SemanticsOfRelease4)
 	return l
 }
 
 // ScriptLimits returns the present limits.
 func (v *View) ScriptLimits() ScriptLimits {
 	l := v.space.scriptLimits
-	l.Strict = v.Since(SemanticsOfScriptCosts)
+	l.Strict, l.Redis74 = v.Since(SemanticsOfScriptCosts), v.Since(SemanticsOfRelease4)
 	return l
 }
 

@@ -138,9 +138,6 @@ func (v *View) SetAt(key []byte) (Members, error) {
 // Exists reports whether the key exists.
 func (m *Members) Exists() bool { return m.there }
 
-// Ints reports whether all members are integers and come in numerical order: see All.
-func (m *Members) Ints() bool { return m.ints }
-
 // Len returns the number of members.
 func (m *Members) Len() int {
 	if !m.there {

@@ -150,11 +150,14 @@ func (g *Group) FollowDirectives() {
 }
 
 // yield takes over the cluster's limits of memory and Raft's timing, whatever this node was given. The same file or template starts the first member and one that joins years
-// later, when an operator has changed them.
+// later, when an operator has changed them. It does the same for the directives that releases before 0.4.0 accepted and did not log.
 func (g *Group) yield(logged [][2]string) error {
 	view, defaults := g.Conf.View(), conf.Default().View()
 	var adopt [][2]string
-	for _, name := range []string{"maxmemory", "maxmemory-policy", "heartbeat-interval", "election-timeout"} {
+	for _, name := range []string{
+		"maxmemory", "maxmemory-policy", "heartbeat-interval", "election-timeout",
+		"list-max-listpack-size", "set-max-listpack-entries", "set-max-listpack-value",
+	} {
 		value := defaults.Canonical(name)
 		for _, p := range logged {
 			if p[0] == name {

@@ -25,6 +25,7 @@ type Commands interface {
 type Engine struct {
 	functions bool       // it runs functions, and no scripts
 	strict    bool       // the rules that state was made for
+	redis74   bool       // the version that state was made for
 	state     *lua.State // nil until a run needs it
 	main      lua.Value  // runs a script within the limits of the run
 	env       environment
@@ -70,10 +71,13 @@ var ErrKilled = errors.New("script: killed")
 // NewEngine returns an engine for scripts, with all libraries that they expect.
 func NewEngine() *Engine { return &Engine{} }
 
-// prepare makes a state for the strict or for the basic rules.
-func (e *Engine) prepare(strict bool) {
+// prepare makes a state for the rules and the version in l, unless the engine has one.
+func (e *Engine) prepare(l Limits) {
+	if e.state != nil && e.strict == l.Strict && e.redis74 == l.Redis74 {
+		return
+	}
 	functions := e.functions
-	*e = Engine{functions: functions, strict: strict, state: lua.NewState()}
+	*e = Engine{functions: functions, strict: l.Strict, redis74: l.Redis74, state: lua.NewState()}
 	s := e.state
 	addStandard(s)
 	e.addRedis(functions)
@@ -89,9 +93,7 @@ func (e *Engine) prepare(strict bool) {
 // Run runs a script. The reply is what the script returned, or an error that it raised. Run returns an error if the script was ended before
 // it was done. Then the caller has to undo its changes.
 func (e *Engine) Run(r Run) (resp.Value, error) {
-	if e.state == nil || e.strict != r.Limits.Strict {
-		e.prepare(r.Limits.Strict)
-	}
+	e.prepare(r.Limits)
 	e.run, e.commands, e.proto, e.killed, e.listed = r, r.Commands, resp.RESP2, false, 0
 	defer e.forget()
 	e.state.Seed(r.Seed)

@@ -114,9 +114,7 @@ func NewFunctionEngine() *Engine { return &Engine{functions: true} }
 
 // Functions runs a library's code. It returns the functions that the code registers, and the bytes that they take.
 func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, bytes int64, err error) {
-	if e.state == nil || e.strict != limits.Strict {
-		e.prepare(limits.Strict)
-	}
+	e.prepare(limits)
 	e.proto, e.killed = resp.RESP2, false
 	defer e.forget()
 	e.state.OnPause(nil)

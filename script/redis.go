@@ -9,11 +9,14 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// Version is the version of Redis that scripts see. A change of it changes what scripts do, so it needs a new semantics version.
-const (
-	Version       = "7.0.15"
-	versionNumber = 7<<16 | 15
-)
+// redisVersion returns the version of Redis that scripts see. A script may store it, so it follows
+// the semantics version, and never a node's directives.
+func (e *Engine) redisVersion() (text string, number int) {
+	if e.redis74 {
+		return "7.4.0", 7<<16 | 4<<8
+	}
+	return "7.0.15", 7<<16 | 15
+}
 
 // What scripts that were written for Valkey see in addition. The version is the first one of Valkey, so they expect nothing newer.
 const (
@@ -54,6 +57,7 @@ func (e *Engine) addRedis(functions bool) {
 			lua.Entry{Name: "debug", Func: func(*lua.Call) {}},
 		)
 	}
+	version, versionNumber := e.redisVersion()
 	for _, n := range []struct {
 		name  string
 		value int
@@ -63,7 +67,7 @@ func (e *Engine) addRedis(functions bool) {
 	} {
 		lib.SetText(n.name, lua.Int(n.value))
 	}
-	lib.SetText("REDIS_VERSION", lua.String(Version))
+	lib.SetText("REDIS_VERSION", lua.String(version))
 	e.publish(s.Globals(), lib)
 	e.addProtectedCall()
 }

@@ -157,7 +157,7 @@ func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 		return srv.rewritten(srv.conf.Rewrite())
 	}
 	list := srv.users.All()
-	seen := func(now accounts.State) ([]keyspace.User, error) { return now.Seen(list), nil }
+	seen := func(now accounts.State) ([]keyspace.User, error) { return now.Saved(list), nil }
 	return s.ChangeUsers(seen, func() resp.Value {
 		return srv.rewritten(srv.conf.RewriteUsers(userWords(list)))
 	})

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/redoubt-db/redoubt/clients/declare"
 )
 
 func infoServer(srv *Server, w *infoWriter) {
@@ -26,7 +24,7 @@ func infoServer(srv *Server, w *infoWriter) {
 	var uts unix.Utsname
 	// If Uname fails, the fields stay empty.
 	_ = unix.Uname(&uts)
-	w.field("redis_version", declare.RedisVersion)
+	w.field("redis_version", view.String("announce-redis-version"))
 	w.field("redoubt_version", srv.version)
 	w.field("redis_git_sha1", buildRevision())
 	w.field("redis_git_dirty", 0)

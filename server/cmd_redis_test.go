@@ -97,6 +97,9 @@ func TestDeclarationsAreRedis(t *testing.T) {
 		lines := strings.Split(number.ReplaceAllString(c.Say("COMMAND INFO "+name), ""), "\n")
 		// Nothing is loaded while commands run, so nobody is told which command would mind.
 		lines = slices.DeleteFunc(lines, func(l string) bool { return l == "no_async_loading" })
+		if name == "wait" { // Redis 7.4 allows it in scripts, which leaves it without flags here
+			lines = slices.DeleteFunc(lines, func(l string) bool { return l == "noscript" || l == "(empty array)" })
+		}
 		slices.Sort(lines)
 		return strings.Join(lines, " ")
 	}

@@ -27,7 +27,7 @@ func (srv *Server) replicationCommands() []sessionCommand {
 	slaveOf := replicaOf
 	slaveOf.Name, slaveOf.Since = "SLAVEOF", "1.0.0"
 	wait := declare.Grouped("generic", declare.Node("WAIT", "numreplicas timeout", "Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
-		command.NoScript, acl.Connection, srv.waitReplicas))
+		0, acl.Connection, srv.waitReplicas))
 	waitAOF := declare.Grouped("generic", declare.Node("WAITAOF", "numlocal numreplicas timeout", "Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
 		command.Exactly(4), command.Blocking, acl.Connection, srv.waitDisks))
 	wait.Tips = []string{"request_policy:all_shards", "response_policy:agg_min"}

@@ -36,7 +36,7 @@ func (srv *Server) lolwut(_ *clients.Session, args [][]byte) resp.Value {
 			return argv.ErrNotInteger
 		}
 	}
-	return resp.Verbatim("Redoubt ver. " + srv.version + ", Redis ver. " + declare.RedisVersion + "\n")
+	return resp.Verbatim("Redoubt ver. " + srv.version + ", Redis ver. " + srv.conf.String("announce-redis-version") + "\n")
 }
 
 var errNoModules = resp.Error("ERR there are no modules: a module's code would have to do the same on every node. Scripts and functions (EVAL, FUNCTION LOAD) run on all of them")

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients"
-	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -221,7 +220,7 @@ func (x *export) tryMake(srv *Server, client uint64, o keyspace.ExportOptions) (
 func (x *export) write(srv *Server, to *exportFile, o keyspace.ExportOptions) error {
 	now, used := time.Now().Unix(), srv.memoryUsed().Total
 	o.Aux = func(rev uint64) []string {
-		return []string{"redis-ver", declare.RedisVersion, "redis-bits", "64", "ctime", strconv.FormatInt(now, 10), "used-mem", strconv.FormatInt(used, 10),
+		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10), "used-mem", strconv.FormatInt(used, 10),
 			"aof-base", "0", "redoubt-ver", srv.version, "redoubt-revision", strconv.FormatUint(rev, 10)}
 	}
 	if err := srv.machine.Export(to, o, func(rev uint64) { srv.exports.hold(x, rev) }, x.stop); err != nil {

@@ -183,7 +183,7 @@ func TestCopyIsLoadedByRedis(t *testing.T) {
 	if len(lines) != len(want) {
 		t.Fatalf("the file has %d keys, want %d", len(lines), len(want))
 	}
-	if aux["redis-ver"] != "7.2.4" || aux["redoubt-revision"] != strconv.FormatUint(n.machine.Space().Store.Revision(), 10) {
+	if aux["redis-ver"] != "7.4.0" || aux["redoubt-revision"] != strconv.FormatUint(n.machine.Space().Store.Revision(), 10) {
 		t.Errorf("it says of itself %q", aux)
 	}
 	redis := redistest.Start(t, "--save", "", "--enable-debug-command", "yes")

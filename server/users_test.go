@@ -137,7 +137,7 @@ func TestUsersOfAFile(t *testing.T) {
 	}
 	c := start("user a on >pw +@all ~*\n")
 	users(c, `["a" "default"]`)
-	gives(t, c, "OK", "ACL SETUSER b on")
+	gives(t, c, "OK", "ACL SETUSER b on +@string +get -@geo")
 	c = start("")
 	users(c, `["a" "b" "default"]`)
 	gives(t, c, "OK", "ACL SAVE")

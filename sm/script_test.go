@@ -95,8 +95,8 @@ func TestScriptsNeverWait(t *testing.T) {
 	r := scripted(t)
 	r.says("XADD|s|1-1|a|b", "$3|1-1|")
 	r.says("XGROUP|CREATE|s|g|0", "+OK|")
-	r.says("EVAL|return redis.call('xread','block','0','STREAMS','s','0')|0", "-ERR xread command is not allowed with BLOCK option from scripts script: ...")
-	r.says("EVAL|return redis.call('XREADGROUP','GROUP','g','c','BLOCK','x','STREAMS','s','>')|0", "-ERR XREADGROUP command is not allowed with BLOCK option from scripts script: ...")
+	r.says("EVAL|return redis.call('xread','block','0','STREAMS','s','0')|0", "*1|*2|$1|s|...")
+	r.says("EVAL|return redis.call('XREADGROUP','GROUP','g','c','BLOCK','x','STREAMS','s','>')|0", "-ERR timeout is not an integer or out of range script: ...")
 	r.says("EVAL|return redis.call('XREAD','COUNT','x','BLOCK','1','STREAMS','s','0')|0", "-ERR value is not an integer or out of range script: ...")
 	r.says("EVAL|return #redis.call('XREADGROUP','GROUP','g','c','STREAMS','s','>')|0", ":1|")
 }

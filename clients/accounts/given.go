@@ -223,13 +223,27 @@ func (s State) changesBy(g *given) ([]keyspace.User, error) {
 	return []keyspace.User{Line(next)}, nil
 }
 
-// Seen returns the change that notes that the group has seen the users of a list, which were just written to a file. It returns nil if
+// Seen returns the change that notes that the group has seen the users of a list, which were just read from a file. It returns nil if
 // that is the newest note already.
 func (s State) Seen(list []*acl.User) []keyspace.User {
-	if strings.HasSuffix(s.space.UserLine(seenNote), hashOf(list)) {
+	hash := hashOf(list)
+	if strings.HasSuffix(s.space.UserLine(seenNote), hash) {
 		return nil
 	}
-	return []keyspace.User{s.noteSeen(hashOf(list))}
+	return []keyspace.User{s.noteSeen(hash)}
+}
+
+// Saved is Seen for users that were just written to a file. It notes them as the next start will
+// read them: without the redundant rules that ACL SETUSER keeps. Reading must keep dropping those,
+// or an upgrade would change the hash of an unchanged file, which would then undo later changes.
+func (s State) Saved(list []*acl.User) []keyspace.User {
+	read := slices.Clone(list)
+	for i, u := range list {
+		if reduced, err := s.Rules.Set(s.Rules.NewUser(u.Name), u.Words()[1:]); err == nil {
+			read[i] = reduced
+		}
+	}
+	return s.Seen(read)
 }
 
 // noteSeen adds a hash to the note, as the newest.

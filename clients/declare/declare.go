@@ -17,10 +17,6 @@ type Command[S any] struct {
 	Subcommands []Command[S] // of a container; Spec.Sub is derived
 }
 
-// RedisVersion is the version of Redis that clients are told. Some client libraries choose their commands by it, and others
-// refuse the fields of 7.2 in XINFO and CLIENT LIST from an older one.
-const RedisVersion = "7.2.4"
-
 // Flags that many commands for operators share.
 const (
 	Operator = command.Admin | command.NoScript

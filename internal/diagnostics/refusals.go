@@ -11,8 +11,9 @@ const refusalSame = time.Minute
 
 // Refusals is the list that ACL LOG shows: refused commands and failed logins.
 type Refusals struct {
-	mu   sync.Mutex
-	list []Refusal // the newest first
+	mu     sync.Mutex
+	list   []Refusal // the newest first
+	nextID int64
 }
 
 // Refusal is an entry of the list. Refusals that differ only in the client share an entry, which names the last client.
@@ -21,6 +22,8 @@ type Refusal struct {
 	Client                        string
 	At                            time.Time // when the last refusal of this entry happened
 	Count                         int64     // how many refusals share this entry; set by Note
+	ID                            int64     // counts the entries of this node from 0; set by Note
+	Created                       time.Time // when its first refusal happened; set by Note
 }
 
 // Note adds a refusal. A new entry pushes out the oldest entries beyond most.
@@ -30,12 +33,14 @@ func (l *Refusals) Note(r Refusal, most int) {
 	r.Count = 1
 	for i, old := range l.list {
 		if old.Reason == r.Reason && old.Context == r.Context && old.Object == r.Object && old.User == r.User && r.At.Sub(old.At) <= refusalSame {
-			r.Count += old.Count
+			r.Count, r.ID, r.Created = old.Count+1, old.ID, old.Created
 			copy(l.list[1:i+1], l.list[:i])
 			l.list[0] = r
 			return
 		}
 	}
+	r.ID, r.Created = l.nextID, r.At
+	l.nextID++
 	l.list = slices.Insert(l.list, 0, r)
 	l.list = l.list[:min(len(l.list), max(most, 0))]
 }

@@ -43,6 +43,9 @@ type Limits struct {
 
 	// Strict counts all work and memory: see strict.go. Leave it out only to repeat a run that was made without it.
 	Strict bool
+
+	// Redis74 tells scripts the version 7.4 of Redis, not 7.0. The interpreter does not use it.
+	Redis74 bool
 }
 
 // DefaultLimits are about a second and 128 MB.

@@ -40,6 +40,7 @@ const (
 	rowIdle    = "IDLETIME of RESTORE"
 	rowCollate = "SORT ALPHA of what differs only behind a zero byte"
 	rowFields  = "OBJECT ENCODING of a small hash"
+	rowPacked  = "OBJECT ENCODING of a small list or set"
 	rowLag     = "the lag of a consumer group"
 	rowNodes   = "radix-tree-keys and radix-tree-nodes of XINFO STREAM"
 	rowRoughly = "XADD and XTRIM with `~`"
@@ -52,6 +53,11 @@ var differences = []difference{
 			return len(args) == 3 && strings.EqualFold(args[0], "OBJECT") && strings.EqualFold(args[1], "ENCODING") &&
 				want.Text == "raw" && (got.Text == "int" || got.Text == "embstr")
 		}},
+	{of: redis70, row: rowPacked, why: "a small list is a listpack here; for sets that is turned off, by directives that are not asked for",
+		covers: func(args []string, want, got wire.Reply) bool {
+			return named(args, "OBJECT") && want.Text == "quicklist" && got.Text == "listpack"
+		},
+		avoids: func(args []string) bool { return named(args, "CONFIG") && has(args, "SET-MAX-*") }},
 	{row: rowLag, family: "streams", why: "it is not compared", covers: infoBut("lag")},
 	{row: rowNodes, family: "streams", why: "they are not compared", covers: infoBut("radix-tree-keys", "radix-tree-nodes")},
 	{row: rowRoughly, why: "nothing is trimmed so"},

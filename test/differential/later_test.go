@@ -13,11 +13,11 @@ import (
 
 const rowConsumer = "a consumer that reads or claims nothing"
 
-// laterDifferences are those to Redis 8 and Valkey 9. Most are changes of theirs since Redis 7.0, whose replies clients still get here.
+// laterDifferences are those to Redis 7.4, Redis 8 and Valkey 9. Most are changes of theirs since Redis 7.0, whose replies clients still get here.
 var laterDifferences = []difference{
 	{of: later, row: rowConsumer, why: "the consumer is created first"},
 	{of: later, row: "the notation of scores and coordinates", why: "they are compared as numbers", covers: sameNumbers},
-	{of: later, row: "OBJECT ENCODING", why: "it is not compared",
+	{of: later, row: "OBJECT ENCODING", why: "it depends on earlier sizes there, and is not compared",
 		covers: func(args []string, want, got wire.Reply) bool {
 			return named(args, "OBJECT") && has(args, "ENCODING") && shape.same(want, got)
 		}},
@@ -64,9 +64,6 @@ var laterDifferences = []difference{
 		},
 		avoids: func(args []string) bool { return named(args, "SORT") && has(args, "STORE") && !has(args, "ALPHA") }},
 	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared, and no value or field is given such a deadline", avoids: setsPastDeadline},
-	{of: later, row: "directives of later versions", why: "they are not asked for", avoids: func(args []string) bool {
-		return named(args, "CONFIG") && has(args, "SET-MAX-*")
-	}},
 	{of: valkey9, row: "BITCOUNT with a start and no end", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
 		return named(args, "BITCOUNT") && len(args) == 3 && got.Text == "ERR syntax error"
 	}},

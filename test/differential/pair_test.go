@@ -28,6 +28,7 @@ var directives = []string{"hash-max-listpack-entries", "16", "hash-max-listpack-
 type side struct {
 	name    string
 	command string
+	like70  bool // it is told to keep no set in a listpack, so that encodings and SSCAN can be compared with Redis 7.0
 	port    int
 	dir     string
 	srv     *process.Server
@@ -80,6 +81,10 @@ func newPair(t *testing.T, server string, pipeline int) *pair {
 		t.Cleanup(func() { s.srv.Kill() })
 	}
 	p.peer = peerOf(t, p.sides[0])
+	p.sides[1].like70 = p.peer == redis70 && server != "redis"
+	if err := p.sides[1].configure(); err != nil {
+		t.Fatal(err)
+	}
 	return p
 }
 
@@ -97,7 +102,11 @@ func (s *side) start() (err error) {
 // configure sets what scripts may have changed.
 func (s *side) configure() error {
 	s.control.Deadline(time.Now().Add(replyMax))
-	if _, err := s.control.Do(append([]string{"CONFIG", "SET"}, directives...)...); err != nil {
+	request := append([]string{"CONFIG", "SET"}, directives...)
+	if s.like70 {
+		request = append(request, "set-max-listpack-entries", "0")
+	}
+	if _, err := s.control.Do(request...); err != nil {
 		return fmt.Errorf("%s: CONFIG SET: %w", s.name, err)
 	}
 	return nil

@@ -11,10 +11,11 @@ type peer uint8
 
 const (
 	redis70 peer = 1 << iota
+	redis74
 	redis8
 	valkey9
 
-	later = redis8 | valkey9
+	later = redis74 | redis8 | valkey9
 )
 
 func peerOf(t *testing.T, s *side) peer {
@@ -27,6 +28,8 @@ func peerOf(t *testing.T, s *side) peer {
 		return valkey9
 	case strings.Contains(r.Text, "redis_version:8."):
 		return redis8
+	case strings.Contains(r.Text, "redis_version:7.4."):
+		return redis74
 	}
 	return redis70
 }

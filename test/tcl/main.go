@@ -39,6 +39,18 @@ const (
 // flagsForSuite let the suite use DEBUG and the protected directives, in both servers.
 var flagsForSuite = []string{"--enable-debug-command", "yes", "--enable-protected-configs", "yes"}
 
+// The suite is that of Redis 7.0, which keeps no set or list in a listpack. A directive turns that
+// off for sets. There is none for lists, so listEncoding replaces the suite's check of encodings.
+var flagsFor70 = []string{"--set-max-listpack-entries", "0"}
+
+const listEncoding = `
+rename assert_encoding assert_exact_encoding
+proc assert_encoding {enc key} {
+    if {$enc eq "quicklist" && [r type $key] eq "list" && [r object encoding $key] eq "listpack"} return
+    assert_exact_encoding $enc $key
+}
+`
+
 // flagsForBusy are for this server in the units that have cases about busy scripts. Those wait for BUSY, and for a script that runs for some seconds.
 var (
 	flagsForBusy = []string{"--busy-replies", "yes", "--script-steps-max", "1000000000"}
@@ -145,6 +157,14 @@ func prepare(suite, tree string) error {
 	if err := os.CopyFS(filepath.Join(tree, "tests"), os.DirFS(filepath.Join(suite, "tests"))); err != nil {
 		return err
 	}
+	helpers := filepath.Join(tree, "tests", "support", "test.tcl")
+	text, err := os.ReadFile(helpers)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(helpers, append(text, listEncoding...), 0o644); err != nil {
+		return err
+	}
 	for _, dir := range []string{"src", "tests/tmp"} {
 		if err := os.MkdirAll(filepath.Join(tree, dir), 0o755); err != nil {
 			return err
@@ -193,6 +213,9 @@ func runUnit(o options, command, work, tree, unit string, want expectation) (out
 		return outcome{}, err
 	}
 	flags := flagsForSuite
+	if strings.Contains(command, "redoubt") {
+		flags = slices.Concat(flags, flagsFor70)
+	}
 	if strings.Contains(command, "redoubt") && slices.Contains(busyUnits, unit) {
 		flags = slices.Concat(flags, flagsForBusy)
 	}

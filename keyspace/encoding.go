@@ -1,0 +1,127 @@
+package keyspace
+
+import (
+	"math/bits"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// This file names the internal form that Redis would give a collection.
+//
+// Hashes, sorted sets and sets of integers store a hint, since Redis never converts them back to
+// their compact form. For lists and other sets the form follows from the present elements. A hint
+// would be more exact after removals, but the collections that earlier releases stored have none.
+
+// The layout of Redis' listpack.
+const (
+	listpackOverhead = 7        // bytes of its header and end mark
+	listpackEntryMin = 2        // bytes of the smallest entry
+	listpackSafeMax  = 8 << 10  // bytes of a list that is limited by its number of items
+	listpackClassMin = 4 << 10  // bytes that list-max-listpack-size -1 allows; each class doubles it
+	listpackClassMax = 64 << 10 // bytes of the largest class
+)
+
+// Encoding returns the name of Redis' internal form for a collection.
+func (v *View) Encoding(it mvcc.Item) string {
+	switch {
+	case it.Type == mvcc.Hash && it.Hint == HintCompact && v.open(it).Volatile > 0:
+		return "listpackex" // the form with room for deadlines
+	case !v.Since(SemanticsOfRelease4):
+	case it.Type == mvcc.List && v.listIsListpack(v.open(it)):
+		return "listpack"
+	case it.Type == mvcc.Set && it.Hint == HintLarge && v.setIsListpack(v.open(it)):
+		return "listpack"
+	}
+	return encoding(it)
+}
+
+func encoding(it mvcc.Item) string {
+	compact, large := "stream", "stream"
+	switch it.Type {
+	case mvcc.List:
+		compact, large = "quicklist", "quicklist"
+	case mvcc.Set:
+		compact, large = "intset", "hashtable"
+	case mvcc.Hash:
+		compact, large = "listpack", "hashtable"
+	case mvcc.ZSet:
+		compact, large = "listpack", "skiplist"
+	}
+	if it.Hint == HintCompact {
+		return compact
+	}
+	return large
+}
+
+// ScansWhole reports whether SSCAN returns all members of an existing set at once, whatever COUNT
+// says. An iteration that began while the set was larger continues at its cursor.
+func (v *View) ScansWhole(m *Members, cursor uint64) bool {
+	return m.ints || cursor == 0 && v.Since(SemanticsOfRelease4) && v.setIsListpack(m.c)
+}
+
+// setIsListpack reports whether a set is within set-max-listpack-entries and -value.
+func (v *View) setIsListpack(c mvcc.Collection) bool {
+	limits := &v.space.limits
+	if int64(c.Len()) > limits.setEntries || v.Long(c.Len()) {
+		return false
+	}
+	fits := true
+	c.Ascend(0, func(e *mvcc.Element) bool {
+		fits = int64(len(e.Name)) <= limits.setValue
+		return fits
+	})
+	return fits
+}
+
+// listIsListpack reports whether a list is within list-max-listpack-size, which is a number of
+// items, or a size class if it is negative.
+func (v *View) listIsListpack(c mvcc.Collection) bool {
+	free := listpackSafeMax
+	if size := v.space.limits.listSize; size < 0 {
+		free = min(listpackClassMin<<min(-size-1, 8), listpackClassMax)
+	} else if int64(c.Len()) > max(size, 1) {
+		return false
+	}
+	if free -= listpackOverhead; c.Len() > free/listpackEntryMin || v.Long(c.Len()) {
+		return false
+	}
+	c.Ascend(0, func(e *mvcc.Element) bool {
+		free -= listpackEntrySize(e)
+		return free >= 0
+	})
+	return free >= 0
+}
+
+// listpackEntrySize returns the bytes of a list item in a listpack. A cold value is too long to be
+// an integer, so the result does not depend on what this node has in memory.
+func listpackEntrySize(e *mvcc.Element) int {
+	if n, ok := ParseInt(e.Value); ok {
+		return listpackIntSize(n) + 1
+	}
+	size := e.Len()
+	switch {
+	case size < 1<<6:
+		size++
+	case size < 1<<12:
+		size += 2
+	default:
+		size += 5
+	}
+	return size + (bits.Len(uint(size))+6)/7 // an entry ends with its size, at 7 bits a byte
+}
+
+func listpackIntSize(n int64) int {
+	switch {
+	case 0 <= n && n < 1<<7:
+		return 1
+	case -1<<12 <= n && n < 1<<12:
+		return 2
+	case -1<<15 <= n && n < 1<<15:
+		return 3
+	case -1<<23 <= n && n < 1<<23:
+		return 4
+	case -1<<31 <= n && n < 1<<31:
+		return 5
+	}
+	return 9
+}
