@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -19,7 +20,7 @@ func commandLogCommands() []sessionCommand {
 		c.Tips = append([]string{"request_policy:all_nodes"}, tips...)
 		return c
 	}
-	return []sessionCommand{declare.Node("COMMANDLOG", "", "A container for the logs of slow commands, large requests and large replies.", "8.1.0", command.AtLeast(2), 0, 0, nil,
+	container := declare.Node("COMMANDLOG", "", "A container for the logs of slow commands, large requests and large replies.", "8.1.0", command.AtLeast(2), 0, 0, nil,
 		one("GET", "count "+kinds, "Returns the newest entries of a log.", 4, logEntries, "nondeterministic_output"),
 		one("LEN", kinds, "Returns the number of entries of a log.", 3, logLength, "response_policy:agg_sum", "nondeterministic_output"),
 		one("RESET", kinds, "Empties a log.", 3, logReset, "response_policy:all_succeeded"),
@@ -27,7 +28,8 @@ func commandLogCommands() []sessionCommand {
 			"GET <count> "+kinds, "    Return the newest entries, or all for -1: id, time, microseconds or bytes, arguments, address and name of the client.",
 			"LEN "+kinds, "    Return the number of entries.",
 			"RESET "+kinds, "    Empty the log."),
-	)}
+	)
+	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }
 
 // onCommandLog returns a handler that calls f with the log that the last argument names.

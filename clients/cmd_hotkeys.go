@@ -27,7 +27,7 @@ func hotKeysCommands() []sessionCommand {
 		return declare.Hinted("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
 	}
 	const options = "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot [slot ...]]"
-	return []sessionCommand{declare.Node("HOTKEYS", "", "A container for commands that find the keys on which this node's clients spend most.", "8.6.0", command.AtLeast(2), 0, 0, nil,
+	container := declare.Node("HOTKEYS", "", "A container for commands that find the keys on which this node's clients spend most.", "8.6.0", command.AtLeast(2), 0, 0, nil,
 		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), hotStart),
 		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), hotStop),
 		declare.Hinted("response_policy:special", declare.Hinted("nondeterministic_output", one("GET", "", "Returns the results so far.", command.Exactly(2), hotGet))),
@@ -37,7 +37,8 @@ func hotKeysCommands() []sessionCommand {
 			"STOP", "    End the search, and keep its results.",
 			"GET", "    Return the results so far.",
 			"RESET", "    Drop the results of a search that has ended."),
-	)}
+	)
+	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }
 
 // hotKeys is the state of HOTKEYS. Any goroutine may use it.

@@ -205,7 +205,7 @@ func (svc *Service) inForce(e *entry) (*entry, resp.Value) {
 		if svc.node.Loading.Load() { // the rest of the log may raise the version
 			return nil, members.LoadingReply
 		}
-		return nil, resp.Error("ERR '" + e.name + "' is in force when all members of the cluster are of a version that has it")
+		return nil, command.NotInForce(e.name)
 	}
 	return e, resp.None
 }

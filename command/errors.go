@@ -111,3 +111,8 @@ func ErrorReply(err error) resp.Value {
 func WrongArity(name string) resp.Value {
 	return resp.Error("ERR wrong number of arguments for '" + strings.ToLower(name) + "' command")
 }
+
+// NotInForce is the reply to a command that needs a later semantics version than the one in force.
+func NotInForce(name string) resp.Value {
+	return resp.Error("ERR '" + name + "' is in force when all members of the cluster are of a version that has it")
+}

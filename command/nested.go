@@ -205,9 +205,9 @@ func (n *Nested) find(argv [][]byte) (*Spec, error) {
 // since reports whether the log's semantics version has the command.
 func (n *Nested) since(spec *Spec) bool {
 	if n.Tx != nil {
-		return n.Tx.Semantics() >= spec.Needs
+		return n.Tx.Semantics() >= max(spec.Needs, spec.Added)
 	}
-	return n.View.Semantics() >= spec.Needs
+	return n.View.Semantics() >= max(spec.Needs, spec.Added)
 }
 
 // allowsBlocking reports whether scripts may call all commands that can block, as in Redis 7.4.

@@ -44,9 +44,11 @@ func scan(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	list := c.items(0)
+	list, typeName := c.items(0), string(o.typeName)
+	asciiOnly := c.View.Since(keyspace.SemanticsOfWork) // release 0.2.0 folded case by Unicode, in which "ſet" is "set"
 	next := c.View.Scan(cursor, o.count, o.pattern, func(it mvcc.Item) {
-		if name := keyspace.TypeName(it.Type); o.typeName == nil || len(o.typeName) == len(name) && strings.EqualFold(string(o.typeName), name) {
+		name := keyspace.TypeName(it.Type)
+		if o.typeName == nil || (len(typeName) == len(name) || !asciiOnly) && strings.EqualFold(typeName, name) {
 			list.add(resp.Bulk(it.Key))
 		}
 	})

@@ -1,7 +1,7 @@
 // Package command declares the commands that touch keys, one file per family, and runs their syntax:
 // arguments in, keyspace calls, replies out. It knows neither storage nor sessions nor the time.
 //
-// What a command does to the data must never change, since members of a cluster may run different versions of the program. A change of it
+// What a command does to the data or replies to a script must never change, since members of a cluster may run different versions of the program. A change of it
 // is therefore a semantics version (keyspace/semantics.go). The handler asks the Tx or the View whether that version is in force, and does
 // as before if it is not. A new command names its version in Needs.
 package command
@@ -37,6 +37,10 @@ type Spec struct {
 	Sub        []Spec
 	TimeoutAt  int                // index of the timeout of a command that may wait, from the end if negative
 	Needs      keyspace.Semantics // semantics version that introduced the command; 0 is the first
+
+	// Added replaces Needs for a new command that never reaches the log, such as one about the node. Clients may use it at once. Scripts
+	// may not call it, but they could store which error they got, so for them it is unknown until this version is in force.
+	Added keyspace.Semantics
 
 	// Read answers from a view and cannot write. It runs on an event loop under the store's read lock.
 	Read func(*ReadCall) (resp.Value, error)

@@ -233,7 +233,7 @@ func addedID(b []byte) (id keyspace.StreamID, next bool, err error) {
 func xAdd(c *WriteCall) (resp.Value, error) {
 	o, err := c.streamOptions(true)
 	if err != nil {
-		return resp.None, err
+		return resp.None, c.textAsRelease2(err)
 	}
 	if o.newer && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
 		return resp.None, errStreamID

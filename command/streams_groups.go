@@ -261,7 +261,7 @@ func xReadGroup(c *WriteCall) (resp.Value, error) {
 		err = errSyntax
 	}
 	if err != nil {
-		return resp.None, err
+		return resp.None, c.textAsRelease2(err)
 	}
 	c.Tx.Combines(2 * (len(r.keys) - 1)) // each further stream has its group and its consumer
 	parts := make([]groupPart, len(r.keys))

@@ -77,13 +77,13 @@ func (a args) idBlock(i int, wrongNumber, wrongCount Error) (args, error) {
 // idsAndRefs reads the arguments of XDELEX and XACKDEL from i on. Redis checks the ids only if it has found their stream and group.
 func (c *WriteCall) idsAndRefs(i int, found bool) (ids []keyspace.StreamID, refs keyspace.Refs, err error) {
 	var block args
-	said, lenient := false, c.Tx.Since(keyspace.SemanticsOfRedis8)
+	said := false
 	for ; i < c.Len(); i++ {
 		if given, ok := c.refsOf(i); ok && !said {
 			refs, said = given, true
 			continue
 		}
-		if !c.Is(i, "IDS") || i+1 == c.Len() || block != nil && !lenient {
+		if !c.Is(i, "IDS") || i+1 == c.Len() {
 			return nil, 0, errSyntax
 		}
 		if block, err = c.idBlock(i, errIDsNumber, errIDsCount); err != nil {
@@ -94,7 +94,7 @@ func (c *WriteCall) idsAndRefs(i int, found bool) (ids []keyspace.StreamID, refs
 	if block == nil {
 		return nil, 0, errIDsMissing
 	}
-	if !found && lenient {
+	if !found {
 		return make([]keyspace.StreamID, len(block)), refs, nil
 	}
 	ids, err = block.streamIDs(0)
@@ -117,6 +117,9 @@ func unknownEntries(n int) resp.Value {
 }
 
 func xDelEx(c *WriteCall) (resp.Value, error) {
+	if err := c.checkAsRelease2(release2XDelEx); err != nil {
+		return resp.None, err
+	}
 	s, err := c.Tx.Stream(c.At(1))
 	if err != nil {
 		return resp.None, err
@@ -160,6 +163,9 @@ func (c *WriteCall) deleteEntries(s *keyspace.Stream, ids []keyspace.StreamID, r
 }
 
 func xAckDel(c *WriteCall) (resp.Value, error) {
+	if err := c.checkAsRelease2(release2XAckDel); err != nil {
+		return resp.None, err
+	}
 	s, err := c.Tx.Stream(c.At(1))
 	if err != nil {
 		return resp.None, err
@@ -214,7 +220,7 @@ func (c *WriteCall) nackOptions() (o nacking, ids []keyspace.StreamID, err error
 	var block args
 	for i := 4; i < c.Len() && err == nil; i++ {
 		switch more := i+1 < c.Len(); {
-		case c.Is(i, "IDS") && more && (i == 4 || c.Tx.Since(keyspace.SemanticsOfRedis8)):
+		case c.Is(i, "IDS") && more:
 			block, err = c.idBlock(i, errNackNumber, errNackCount)
 			i += 1 + len(block)
 		case c.Is(i, "FORCE"):
@@ -238,6 +244,9 @@ func (c *WriteCall) nackOptions() (o nacking, ids []keyspace.StreamID, err error
 }
 
 func xNack(c *WriteCall) (resp.Value, error) {
+	if err := c.checkAsRelease2(release2XNack); err != nil {
+		return resp.None, err
+	}
 	s, err := c.Tx.Stream(c.At(1))
 	if err != nil {
 		return resp.None, err

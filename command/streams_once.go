@@ -29,6 +29,9 @@ func (c *WriteCall) existingStream() (keyspace.Stream, error) {
 }
 
 func xCfgSet(c *WriteCall) (resp.Value, error) {
+	if err := c.checkAsRelease2(release2XCfgSet); err != nil {
+		return resp.None, err
+	}
 	s, err := c.existingStream()
 	var seconds, most int64
 	for i := 2; i < c.Len() && err == nil; i += 2 {

@@ -46,7 +46,8 @@ func RevisionRange() Spec {
 	return Spec{Name: "RANGE", Syntax: "from to [LIMIT count]",
 		Summary: "List the strings from one key up to another in order, with their values and revisions.",
 		Since:   "redoubt", Group: "redoubt", Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
-		Arity: Between(4, 6), Keys: Keys{Uses: span}, Flags: Long | NoMulti | NoScript, ACL: acl.Keyspace, Read: revisionRange}
+		Arity: Between(4, 6), Keys: Keys{Uses: span}, Flags: Long | NoMulti | NoScript, ACL: acl.Keyspace, Read: revisionRange,
+		Added: keyspace.SemanticsOfTxn}
 }
 
 func runTxn(d txn.Dialect) func(*WriteCall) (resp.Value, error) {

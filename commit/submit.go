@@ -42,8 +42,12 @@ func (w *Writer) Submit(db uint32, args [][]byte, done Decided) {
 }
 
 // SubmitFor is Submit for a command that a client could send. client is the name that the log keeps for its changes. The state machine itself names the
-// changes of internal commands.
+// changes of internal commands. If some member may not know the command, nothing is proposed, and done gets an error reply at once.
 func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided) {
+	if !w.machine.InForce(args) {
+		done(command.NotInForce(strings.ToLower(strings.TrimSpace(string(args[0])))).Encode(resp.RESP2), false)
+		return
+	}
 	batch := w.Batcher.OpenFor(sm.RequestSize(args))
 	if args[0][0] != ' ' {
 		w.credit(batch, client)

@@ -93,7 +93,7 @@ func (n *Intake) proposeFollowed(size int, run, from, to uint64, db uint32, ops 
 }
 
 // imports returns the specification of a command from a redis-server. It returns an error if the command does not exist here or writes nothing, or if its
-// database does not exist here.
+// database does not exist here, or if a member of an older version would stop at it.
 func (n *Intake) imports(c redisdir.Command) (*command.Spec, error) {
 	spec := n.Table.Lookup(c.Args[0])
 	if spec != nil && len(spec.Sub) > 0 && len(c.Args) > 1 {
@@ -101,6 +101,9 @@ func (n *Intake) imports(c redisdir.Command) (*command.Spec, error) {
 	}
 	if spec == nil || spec.Write == nil || c.Args[0][0] == ' ' {
 		return spec, fmt.Errorf("the command %.40q does not exist here, or writes nothing", c.Args[0])
+	}
+	if !n.machine.InForce(c.Args) {
+		return spec, fmt.Errorf("the command %.40q needs a newer version on some members: finish the upgrade first", c.Args[0])
 	}
 	if c.DB < 0 || int64(c.DB) >= n.Conf.Int("databases") {
 		return spec, &keyspace.DatabaseError{Number: c.DB, Databases: n.Conf.Int("databases")}

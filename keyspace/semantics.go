@@ -9,9 +9,15 @@ package keyspace
 //	}
 //	// the old way, which must never change again
 //
-// A new option needs a version too, since older members answer it with an error. The same goes for an error in place of a success, and the
-// reverse, since an error undoes what the command did. A change of the reply alone needs no version. Idle asks its View. Stores cannot ask, so
-// it reports arguments that write in any version.
+// A script can store whatever it observes, so all of that is part of the version too:
+//
+//   - every reply of a command that scripts may call, reads included, with the order of its elements;
+//   - error texts, and which of several mistakes is reported;
+//   - whether a command or option exists, its arity, and its ACL categories, even if scripts may not call it (command.Spec.Added);
+//   - Lua's libraries and constants, and the steps and memory that a script is charged.
+//
+// Only the reply of a command that scripts may not call can change without a version. Idle asks its View. Stores cannot ask, so it reports
+// arguments that write in any version.
 type Semantics uint64
 
 // The versions, oldest first. A change adds one at the end, with what it changes. A new command names its version in command.Spec.Needs. Versions are never

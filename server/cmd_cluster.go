@@ -5,6 +5,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
@@ -53,8 +54,10 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		shown("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
 		shown("SHARDS", "", "Returns the shards with their slots and members.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
 		shown("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
-		declare.Hinted("request_policy:all_shards", declare.Hinted("nondeterministic_output", declare.Costing("O(N) with N being the number of keys.",
-			shown("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>", "Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats)))),
+		declare.Added(keyspace.SemanticsOfShards, declare.Hinted("request_policy:all_shards", declare.Hinted("nondeterministic_output",
+			declare.Costing("O(N) with N being the number of keys.",
+				shown("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
+					"Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats))))),
 		shown("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
 		declare.Help[*clients.Session]("5.0.0", "CLUSTER", acl.Slow,
 			"INFO", "    Return information about the cluster.",

@@ -12,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
@@ -37,9 +38,12 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
 		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2), declare.Anytime|command.Fast, srv.raftHello),
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.", command.Exactly(5), 0, srv.raftHash),
-		one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them.", command.AtLeast(3), command.NoMulti, srv.raftShard),
-		one("SHARD-CALL", "verb question", "Answers a node of another shard.", command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall),
-		one("PAGES", "question", "Sends keys and changes to a group that follows this one.", command.Exactly(3), command.NoMulti|command.SkipSlowlog, srv.raftPages),
+		declare.Added(keyspace.SemanticsOfShards, one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them.",
+			command.AtLeast(3), command.NoMulti, srv.raftShard)),
+		declare.Added(keyspace.SemanticsOfShards, one("SHARD-CALL", "verb question", "Answers a node of another shard.",
+			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall)),
+		declare.Added(keyspace.SemanticsOfCopies, one("PAGES", "question", "Sends keys and changes to a group that follows this one.",
+			command.Exactly(3), command.NoMulti|command.SkipSlowlog, srv.raftPages)),
 		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5), 0, srv.raftAlarm),
 		declare.Help[*clients.Session]("redoubt", "RAFT", acl.Slow,
 			"INFO", "    Return what this node knows of itself and of the leader.",

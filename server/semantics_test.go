@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -197,5 +198,46 @@ func TestSemanticsRiseTogether(t *testing.T) {
 	}
 	if err := newGroupNode(t).openAs(t, 1, "--join", nodes[0].addr()); err == nil || !strings.Contains(err.Error(), "the cluster is at semantics version 2") {
 		t.Errorf("an old program joins: %v", err)
+	}
+}
+
+// openAtRelease2 opens a node whose log stays at the semantics version of release 0.2.0, as in a group with a member of that release.
+func openAtRelease2(t *testing.T) *groupNode {
+	t.Helper()
+	n := newGroupNode(t)
+	if err := n.openAs(t, uint64(keyspace.SemanticsOfNewerStreams)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.Close() })
+	return n
+}
+
+func TestScriptsDoNotSeeNewerCommands(t *testing.T) {
+	n := openAtRelease2(t)
+	for _, call := range []string{
+		"'HOTKEYS','GET'", "'COMMANDLOG','HELP'", "'CLUSTER','SLOT-STATS'", "'RAFT','SHARD','LIST'", "'RAFT','SHARD-CALL'", "'RAFT','PAGES'",
+		"'REVISION','RANGE','a','b'", "'TXN','THEN'",
+	} {
+		if r := n.do(t, "EVAL return(redis.pcall("+call+")) 0"); r.Text != "ERR Unknown Redis command called from script" {
+			t.Errorf("a script calls %s: %v", call, r)
+		}
+	}
+	if r := n.do(t, "COMMANDLOG LEN SLOW"); r.Err() != nil {
+		t.Errorf("a new command about the node is refused to a client: %v", r)
+	}
+}
+
+// An older member stops at a command that it does not know, even if newer members would only refuse it.
+func TestNewerInternalCommandsAreNotProposed(t *testing.T) {
+	n := openAtRelease2(t)
+	for _, line := range []string{"RAFT SHARD ALONE", `RAFT SHARD-CALL JOIN {"change":{"op":"join"}}`} {
+		if r := n.do(t, line); !strings.Contains(r.Text, "in force when all members") {
+			t.Errorf("%s: %v", line, r)
+		}
+	}
+	for _, name := range []string{sm.SweepCommand, sm.RelayedCommand, sm.TakeCommand, command.EtcdBegin, command.RevokeAs, "XIDMPRECORD"} {
+		if err := n.writer.Await(0, []byte(name)); err == nil || !strings.Contains(err.Error(), "in force when all members") {
+			t.Errorf("the node proposes %q: %v", name, err)
+		}
 	}
 }

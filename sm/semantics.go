@@ -46,6 +46,37 @@ func (m *Machine) KnownSemantics() uint64 {
 	return NewestSemantics
 }
 
+// machineCommandNeeds has the version that introduced each of machineCommands; 0 is the first.
+var machineCommandNeeds = map[string]keyspace.Semantics{
+	ClockCommand:     0,
+	AlarmCommand:     0,
+	MemberCommand:    0,
+	SemanticsCommand: 0,
+	FollowCommand:    keyspace.SemanticsOfFollowing,
+	SlotsCommand:     keyspace.SemanticsOfShards,
+	SweepCommand:     keyspace.SemanticsOfShards,
+	RelayedCommand:   keyspace.SemanticsOfShards,
+	TakeCommand:      keyspace.SemanticsOfCopies,
+}
+
+// InForce reports whether every member can apply a command. A member stops at a command that it does not know, so no other command may
+// be proposed, not even one that apply would refuse. Any goroutine may call it.
+func (m *Machine) InForce(args [][]byte) bool { return uint64(needs(m.o.Table, args)) <= m.Semantics() }
+
+// needs returns the version that introduced a command.
+func needs(table *command.Table, args [][]byte) keyspace.Semantics {
+	spec := table.Lookup(args[0])
+	if spec == nil {
+		return machineCommandNeeds[string(args[0])]
+	}
+	if len(args) > 1 {
+		if sub := spec.Lookup(args[1]); sub != nil {
+			return max(spec.Needs, sub.Needs)
+		}
+	}
+	return spec.Needs
+}
+
 // raise is SemanticsCommand. A version that is not known here stops the node: it was raised though this node is a member.
 func (x *execution) raise() (resp.Value, error) {
 	if len(x.args) != 2 {

@@ -206,3 +206,11 @@ func (r *replicaRig) stumble(rng *rand.Rand, entries []entry, at, to int) int {
 	}
 	return at
 }
+
+func TestMachineCommandsNameTheirVersion(t *testing.T) {
+	for name := range machineCommands {
+		if _, ok := machineCommandNeeds[name]; !ok {
+			t.Errorf("%q is missing from machineCommandNeeds, so it could be proposed to members that stop at it", name)
+		}
+	}
+}

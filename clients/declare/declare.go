@@ -5,6 +5,7 @@ package declare
 import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -40,6 +41,12 @@ func Node[S any](name, syntax, summary, since string, arity command.Arity, flags
 // Grouped moves a declaration to another group of the documentation.
 func Grouped[S any](group string, c Command[S]) Command[S] {
 	c.Group = group
+	return c
+}
+
+// Added marks a command or subcommand that came with a semantics version: see command.Spec.Added.
+func Added[S any](version keyspace.Semantics, c Command[S]) Command[S] {
+	c.Added = version
 	return c
 }
 

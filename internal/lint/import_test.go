@@ -75,7 +75,7 @@ var mayImport = map[string]string{
 
 	"clients/accounts":            "command keyspace acl conf",
 	"clients/argv":                "resp",
-	"clients/declare":             "command acl resp",
+	"clients/declare":             "command keyspace acl resp",
 	"clients/internal/evloop":     "clients/uring clients/internal/pieces",
 	"clients/internal/pieces":     "",
 	"clients/internal/interest":   "mvcc",
@@ -110,6 +110,7 @@ var mayImport = map[string]string{
 	// Rigs for the tests of packages.
 	"test/corpus":    "command keyspace mvcc resp resp/words",
 	"test/redistest": "script/lua",
+	"test/release":   "resp/words",
 	"test/talk":      "conf test/corpus test/process test/wire",
 }
 
