@@ -1,73 +1,140 @@
 package sm
 
 import (
+	"flag"
 	"fmt"
-	"math/rand/v2"
+	"hash/fnv"
+	"maps"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/test/release"
 )
 
-// golden is what goldenLog comes to at each semantics version, the first release in front. A new version gets a line of its own; no other line changes with it.
-var golden = []string{
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain 5905b4fe100cf120, content at 1141 6067d6369697a08c",
-	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
-	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
-	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
-	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
-	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
-	"revision 1141, log time 136423, chain c2ef76f73e93ed55, content at 1141 59f7d4e4469d68ac",
+// A log must mean the same to every version of the program. testdata/golden/N.txt has, for semantics version N, the state that each case
+// of test/release/cases.txt leads to. The file of a released version is written by the source of that release, never by this code.
+
+var rewriteGolden = flag.Bool("rewrite", false, "write the golden file of the semantics version that is not released yet")
+
+func goldenPath(version uint64) string { return fmt.Sprintf("testdata/golden/%d.txt", version) }
+
+// goldenState returns what members must agree on. testdata/golden/recorder.go.txt does the same in a release.
+func (r *replicaRig) goldenState() string {
+	store, rows := r.m.Space().Store, fnv.New64a()
+	for _, name := range []string{"config", "alarms", "members", "follow", "slots"} {
+		fmt.Fprintf(rows, "%x,", store.Meta(name))
+	}
+	return fmt.Sprintf("%s, rows %x", r.summary(), rows.Sum64())
 }
 
-// TestGolden: a log means the same to every version of the program. A member that restarts with a newer one applies again what it had
-// not flushed, and the others, which have it from the older, must hold the same. So if this fails without the grammar having been changed, apply
-// does something else than before: ask whether a new semantics version is in force (keyspace/semantics.go), and do that only from there on.
-func TestGolden(t *testing.T) {
-	if versions := int(keyspace.SemanticsNewest - keyspace.SemanticsFirst + 1); len(golden) != versions {
-		t.Fatalf("%d lines for %d semantics versions", len(golden), versions)
+// goldenStates applies the logs of a version, and returns the lines of its golden file.
+func goldenStates(t *testing.T, version uint64) (lines []string) {
+	for _, log := range goldenLogs(t, version) {
+		t.Run(log.name, func(t *testing.T) {
+			r := newReplica(t)
+			r.apply(log.entries)
+			lines = append(lines, log.name+": "+r.goldenState())
+		})
 	}
-	for i, want := range golden {
-		if testing.Short() && i < len(golden)-1 {
-			continue // with the race detector one version is enough
+	return lines
+}
+
+func checkGolden(t *testing.T, version uint64, advice string) {
+	text, err := os.ReadFile(goldenPath(version))
+	if err != nil {
+		t.Fatalf("%v\n%s", err, advice)
+	}
+	want := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		name, state, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		want[name] = state
+	}
+	for _, line := range goldenStates(t, version) {
+		name, state, _ := strings.Cut(line, ": ")
+		if want[name] == "" {
+			t.Errorf("%s is not recorded: run `make golden` and `make golden-released`", name)
+		} else if state != want[name] {
+			t.Errorf("%s leads to\n%s, want\n%s", name, state, want[name])
 		}
-		version := int(keyspace.SemanticsFirst) + i
-		log := goldenLog(t)
-		log = append([]request{{now: log[0].now, ops: []op{{args: []string{SemanticsCommand, fmt.Sprint(version)}}}}}, log...)
-		r := newReplica(t)
-		r.apply(batches(log, one))
-		if got := r.summary(); got != want {
-			t.Errorf("at semantics version %d the log comes to\n%s, and came to\n%s", version, got, want)
-		}
+		delete(want, name)
+	}
+	if t.Failed() {
+		t.Log(advice)
+	}
+	if len(want) > 0 && !strings.Contains(flag.Lookup("test.run").Value.String(), "/") {
+		t.Errorf("recorded, but missing from the cases: %v", slices.Sorted(maps.Keys(want)))
 	}
 }
 
-// goldenLog is commands of all types and leases of all kinds, some of which fall due.
-func goldenLog(t *testing.T) []request {
-	g := newGrammar(t, rand.New(rand.NewPCG(2026, 11)))
-	var log []request
-	for i := range 40 {
-		log = append(log, g.log(50)...)
-		id := fmt.Sprint(i%7 + 1)
-		for _, line := range []string{
-			"LEASE GRANT 700 ID " + id, "SET k1 v LEASE " + id, "LEASE ATTACH " + id + " h1", "LEASE KEEPALIVE " + fmt.Sprint(i%5+1), "LEASE TTL " + id + " KEYS",
-			"GET k1", "LEASE DETACH h1", "SET k2 v NX LEASE " + fmt.Sprint(i%6+1), "LEASE REVOKE " + fmt.Sprint(i%9+1),
-		} {
-			log = append(log, request{now: g.now, ops: []op{{args: strings.Fields(line)}}})
-			g.now += 97
+func TestGoldenReleased(t *testing.T) {
+	for _, r := range release.All() {
+		if testing.Short() && r != release.Last() {
+			continue // with the race detector one release is enough
+		}
+		t.Run(r.Version, func(t *testing.T) {
+			t.Parallel()
+			checkGolden(t, r.Semantics, "This program would diverge from release "+r.Version+". Make the change depend on the newest "+
+				"semantics version: see keyspace/semantics.go. `make upgrade PREVIOUS="+r.Version+"` shows the replies that differ.")
+		})
+	}
+}
+
+func TestGoldenUnreleased(t *testing.T) {
+	if NewestSemantics <= release.Last().Semantics {
+		t.Skip("the newest semantics version is released, so TestGoldenReleased covers it")
+	}
+	if !*rewriteGolden {
+		checkGolden(t, NewestSemantics, "If the change is intended, run `make golden`.")
+		return
+	}
+	text := strings.Join(goldenStates(t, NewestSemantics), "\n") + "\n"
+	if err := os.WriteFile(goldenPath(NewestSemantics), []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestGoldenHasEveryWrite checks that each write command changes the state in some case. A command that only fails there is not covered.
+func TestGoldenHasEveryWrite(t *testing.T) {
+	table := command.NewTable(command.Families()...)
+	missing := map[string]bool{}
+	for name := range machineCommands {
+		missing[name] = true
+	}
+	for _, spec := range table.List() {
+		missing[spec.Name] = missing[spec.Name] || spec.Write != nil
+		for _, sub := range spec.Sub {
+			missing[spec.Name+" "+sub.Name] = sub.Write != nil
 		}
 	}
-	return log
+	// These change nothing that goldenState shows. For them it is enough to occur.
+	stateless := []string{
+		"PUBLISH", "SPUBLISH", RelayedCommand, command.Tick, command.CompactStep, "COMPACT",
+		SweepCommand,     // it needs a slot that has moved away, which TestMoveUnderWrites has
+		SemanticsCommand, // every log starts with it
+	}
+	for _, c := range goldenCases(t) {
+		t.Run(c.Name, func(t *testing.T) {
+			r, log := newReplica(t), newGoldenLog(t, "", NewestSemantics)
+			r.apply(log.entries)
+			for _, line := range c.Lines {
+				before, applied := r.goldenState(), len(log.entries)
+				log.direct(line)
+				if r.apply(log.entries[applied:]); line[0] == "@followed" {
+					line = line[4:]
+				}
+				if r.goldenState() != before || slices.Contains(stateless, line[0]) {
+					delete(missing, line[0])
+					delete(missing, strings.Join(line[:min(2, len(line))], " "))
+				}
+			}
+		})
+	}
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		if missing[name] {
+			t.Errorf("no case of test/release/cases.txt changes the state with %q", name)
+		}
+	}
 }

@@ -1,0 +1,108 @@
+// Package release serves the tests that compare this program with earlier releases. It takes their source from the history of the
+// repository, and has the cases that every version must apply alike. It starts no goroutines.
+package release
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// Release is a published version of the program.
+type Release struct {
+	Version   string
+	Commit    string
+	Semantics uint64 // the newest semantics version that it knows
+}
+
+// All returns the releases, oldest first.
+func All() []Release {
+	return []Release{
+		{"0.1.0", "c24c2db664e18caacdd1636448442e6a3da74578", 9},
+		{"0.2.0", "8c5ba3fe2758ff1dbacd330d34499d90a4d9d0ab", 17},
+		{"0.3.0", "ca358b984c3c72bcc4d45abb6503430bf967b97a", 26},
+	}
+}
+
+// Last returns the newest release.
+func Last() Release { return All()[len(All())-1] }
+
+// Named returns the release with a version number, or the newest one for "last".
+func Named(version string) (Release, error) {
+	for _, r := range All() {
+		if r.Version == version || version == "last" && r == Last() {
+			return r, nil
+		}
+	}
+	return Release{}, fmt.Errorf("there is no release %q; the newest is %s", version, Last().Version)
+}
+
+// Source returns a folder with the source of the release, in the user's cache. It works from any folder of the repository.
+func (r Release) Source() (string, error) {
+	return r.cached("source", func(dir string) error {
+		root, err := run("", nil, "git", "rev-parse", "--show-toplevel")
+		var archive []byte
+		if err == nil {
+			archive, err = run(strings.TrimSpace(string(root)), nil, "git", "archive", r.Commit)
+		}
+		if err != nil {
+			return fmt.Errorf("release %s is built from commit %.7s, which the history of this checkout lacks. "+
+				"Use a full clone, or run `git fetch --unshallow`.\n%w", r.Version, r.Commit, err)
+		}
+		_, err = run(dir, archive, "tar", "-x")
+		return err
+	})
+}
+
+// Program returns the path of the release's program, in the user's cache. It is built on first use.
+func (r Release) Program() (string, error) {
+	dir, err := r.cached("program", func(dir string) error {
+		source, err := r.Source()
+		if err == nil {
+			_, err = run(source, nil, "go", "build", "-buildvcs=false", "-o", filepath.Join(dir, "redoubt"), "./cmd/redoubt")
+		}
+		return err
+	})
+	return filepath.Join(dir, "redoubt"), err
+}
+
+// cached returns a folder of the cache, and calls fill if it does not exist yet. The folder appears only when it is complete.
+func (r Release) cached(name string, fill func(dir string) error) (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	dir := filepath.Join(cache, "redoubt-tests", "releases", r.Commit, name)
+	if _, err := os.Stat(dir); err == nil {
+		return dir, nil
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return "", err
+	}
+	partial, err := os.MkdirTemp(filepath.Dir(dir), name+"-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(partial)
+	if err := fill(partial); err != nil {
+		return "", err
+	}
+	_ = os.Rename(partial, dir) // it fails if another process has been quicker
+	_, err = os.Stat(dir)
+	return dir, err
+}
+
+// run runs a program in dir and returns its output. Like the packages, it builds without cgo.
+func run(dir string, input []byte, program string, args ...string) ([]byte, error) {
+	var said bytes.Buffer
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Stdin, cmd.Stderr, cmd.Env = dir, bytes.NewReader(input), &said, append(os.Environ(), "CGO_ENABLED=0")
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w\n%s", program, strings.Join(args, " "), err, said.Bytes())
+	}
+	return out, nil
+}
