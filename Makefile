@@ -41,6 +41,20 @@ chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -large "$(LARGE)"
 
+# A rolling upgrade from a release, which is built from the history of the repository. PREVIOUS=0.2.0; CHANGED rounds of random arguments.
+.PHONY: upgrade golden golden-released
+PREVIOUS ?= last
+CHANGED ?= 20
+upgrade:
+	CGO_ENABLED=0 go test ./test/upgrade -count=1 -timeout 2h -v -args -previous $(PREVIOUS) -changed $(CHANGED) -seed $(SEED)
+
+# What the cases of test/release/cases.txt lead to: at the semantics version that is not released yet, and by the source of each release.
+golden:
+	go test ./sm -count=1 -run TestGoldenUnreleased -args -rewrite
+
+golden-released:
+	go test ./sm -count=1 -timeout 1h -run TestGoldenRecord -args -record
+
 # etcd's clients, here and with Debian's etcd.
 etcd:
 	go test -C test/etcd -count=1 -timeout 1h -v . -args -requests 30000 -seed $(SEED)
