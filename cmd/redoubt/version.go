@@ -6,7 +6,7 @@ import (
 )
 
 // version of the program.
-const version = "0.1.0"
+const version = "0.4.0"
 
 // commit is the commit that the program was built from, if the linker was given it, as by dist/package.sh.
 var commit = ""
