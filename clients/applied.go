@@ -23,6 +23,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 		svc.lookAround(false)
 		applied(node, incarnation, number)
 	}
+	o.AllApplied = svc.posts.flush
 	o.Said = func(list []keyspace.Message, lost int) {
 		said(list, lost)
 		svc.said(list, lost)
@@ -49,11 +50,10 @@ func (svc *Service) Join(m *sm.Machine) {
 	m.ShowScripts(scriptWitness{svc})
 }
 
-// Apply has the state machine apply entries. Meanwhile no message about a cached key overtakes a reply: see tracking.go.
+// Apply has the state machine apply entries. Meanwhile no message about a cached key overtakes a reply: see tracking_order.go.
 func (svc *Service) Apply(entries iter.Seq2[uint64, []byte]) error {
-	if svc.hub.caches.beginApply() {
-		defer svc.hub.caches.endApply()
-	}
+	svc.posts.setApplying(true)
+	defer svc.posts.setApplying(false)
 	return svc.machine.Apply(entries)
 }
 
@@ -96,9 +96,9 @@ func (svc *Service) committed(changes []mvcc.Change, op *sm.LocalOp) {
 
 // cached remembers the keys of a read that apply runs for a client with a cache. The request's earlier changes are handled first, since the
 // read has seen them.
-func (svc *Service) cached(op *sm.LocalOp, before []mvcc.Change, spec *command.Spec, args [][]byte) {
+func (svc *Service) cached(op *sm.LocalOp, before []mvcc.Change, keys [][]byte) {
 	svc.tellCaches(before, op)
-	svc.hub.caches.remember(op.Cache.(*cache), spec, args)
+	svc.hub.caches.RememberKeys(op.Cache.(*cache).Cache, keys)
 }
 
 // tellCaches notes which caches have to forget a key, for those changes of a request that no earlier call had. op may be nil.

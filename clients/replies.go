@@ -32,9 +32,7 @@ func (svc *Service) deliver(local *sm.Local, fault resp.Value) {
 	}
 	d := &delivery{local: local, err: fault}
 	d.loops.Store(int32(len(concerned)))
-	for _, l := range concerned {
-		l.post(func() { l.deliver(d) })
-	}
+	svc.posts.deliver(d, concerned)
 }
 
 // sessionOf returns the session that gets the reply to an op with this owner, or nil if there is none.

@@ -102,6 +102,7 @@ type Service struct {
 
 	monitors monitors
 	hub      hub
+	posts    commitPosts
 	changes  *watch.Log
 	waiters  waiters
 	large    *large.Runner
@@ -128,7 +129,7 @@ func New(o Options) (*Service, error) {
 	}
 	svc.life, svc.end = context.WithCancel(context.Background())
 	svc.changes = svc.newChangeLog()
-	svc.hub.caches.Post = postNotices
+	svc.hub.caches.Post = svc.posts.notify
 	svc.writer.Deliver = svc.deliver
 	svc.applyConf(nil)
 	svc.conf.Subscribe(svc.applyConf)
@@ -170,10 +171,13 @@ func (svc *Service) Paused() bool { return svc.pause.active() }
 func (svc *Service) Tidy() {
 	svc.giveUpWithheld()
 	svc.endLonelyReads()
-	svc.emptyLonelyCaches()
 	svc.checkUnread()
 	svc.closeIdle()
 }
+
+// CheckCaches bounds how long caches of clients can be stale. It is called once a second, by a
+// goroutine that waits for neither the disk nor the store.
+func (svc *Service) CheckCaches() { svc.emptyLonelyCaches() }
 
 // Close takes no more commands, and calls drain, which waits for the writes under way. Then it sends their replies and closes all connections.
 // It stops waiting for the loops when ctx ends.

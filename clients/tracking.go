@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,18 +20,12 @@ import (
 //
 // So a write to k is either applied before the read, or finds that the client has read k. Each node applies all writes, so it needs no news from other nodes.
 //
-// The message must not overtake the reply with the old value. Most replies are in the session's output before the store's lock is released. Two kinds come later:
-// replies to reads in a batch of writes, which reach the loop when the batch is applied, and replies to reads on the pool. The message waits for both: see
-// Session.invalidate.
+// tracking_order.go decides where the message goes among the client's replies.
 
 // caches knows which keys the clients of this node have in their caches.
 type caches struct {
 	interest.Caches[*Session]
 	sure atomic.Int64 // monotonic nanoseconds; when a quorum last confirmed that this node is not cut off: see emptyLonelyCaches
-
-	mu       sync.Mutex // guards the fields below; no other lock is taken while it is held
-	applying bool       // apply is running, so replies to its reads may not have reached the loops yet
-	behind   []func()   // run when those replies have reached the loops
 }
 
 // cache describes a client's cache, from CLIENT TRACKING ON to OFF. Only the client's loop uses the fields below Cache.
@@ -87,22 +80,6 @@ func (svc *Service) limitCaches(most int64) {
 	}
 }
 
-// postNotices passes each notice to the loop of its client.
-func postNotices(list []interest.Notice[*Session]) {
-	byLoop := map[*loop][]interest.Notice[*Session]{}
-	for _, n := range list {
-		l := n.To.Owner.loop
-		byLoop[l] = append(byLoop[l], n)
-	}
-	for l, part := range byLoop {
-		l.post(func() {
-			for _, n := range part {
-				n.To.Owner.invalidate(n)
-			}
-		})
-	}
-}
-
 // doubtMax is how long this node may go without an answer from a quorum before its clients have to empty their caches. It is longer than an election takes.
 const doubtMax = 3 * time.Second
 
@@ -115,49 +92,16 @@ func (svc *Service) emptyLonelyCaches() {
 		return
 	}
 	if now-c.sure.Load() > int64(doubtMax) {
-		svc.log.Warn("clients are told to drop what they keep in their caches: no quorum answers, so this node may lack writes")
 		c.Emptied()
+		svc.posts.notifyNow()
 		c.sure.Store(now)
+		svc.log.Warn("clients are told to drop what they keep in their caches: no quorum answers, so this node may lack writes")
 	}
 	svc.replica.ReadIndex(func(err error) {
 		if err == nil {
 			c.sure.Store(max(now, c.sure.Load()))
 		}
 	})
-}
-
-// beginApply is called before apply. It reports whether endApply has to be called after it, when the replies to the reads in the batch have reached the loops.
-func (c *caches) beginApply() bool {
-	if !c.Any() {
-		return false
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.applying = true
-	return true
-}
-
-func (c *caches) endApply() {
-	c.mu.Lock()
-	behind := c.behind
-	c.applying, c.behind = false, nil
-	c.mu.Unlock()
-	for _, fn := range behind {
-		fn()
-	}
-}
-
-// behindApplied runs fn on a loop, after the replies that apply has made so far have reached it.
-func (c *caches) behindApplied(l *loop, fn func()) {
-	c.mu.Lock()
-	applying := c.applying
-	if applying {
-		c.behind = append(c.behind, func() { l.post(fn) })
-	}
-	c.mu.Unlock()
-	if !applying {
-		l.post(fn)
-	}
 }
 
 // invalidationChannel is the channel on which RESP2 clients receive the messages about changed keys.
@@ -211,28 +155,6 @@ func (s *Session) endCache() {
 		s.cache = nil
 		s.setFlag(flagTracking|flagBroadcast|flagBroken, false)
 		s.info.redirect.Store(-1)
-	}
-}
-
-// invalidate tells the client that cached values of some keys are out of date. The message comes after all replies that may have the old values.
-func (s *Session) invalidate(n interest.Notice[*Session]) {
-	if s.pendingWrites > 0 || s.waiting {
-		s.svc.hub.caches.behindApplied(s.loop, func() { s.invalidateBehindReads(n) })
-		return
-	}
-	s.invalidateBehindReads(n)
-}
-
-func (s *Session) invalidateBehindReads(n interest.Notice[*Session]) {
-	switch {
-	case s.cache == nil || s.cache.Cache != n.To: // tracking has ended, or was started anew
-	case len(s.again) > 0:
-		s.answerAgain(readOp{s: s, ready: true, then: func(resp.Value) bool {
-			s.announce(n)
-			return true
-		}})
-	default:
-		s.announce(n)
 	}
 }
 

@@ -3,9 +3,11 @@ package clients
 import (
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
@@ -181,6 +183,11 @@ func TestCachesOfOthers(t *testing.T) {
 	n.hub.caches.sure.Store(n.mono() - 2*int64(doubtMax))
 	n.emptyLonelyCaches() // no quorum has answered for long
 	heard(`["invalidate" (nil)]`)
+	n.posts.setApplying(true) // apply is stuck as well
+	n.hub.caches.sure.Store(n.mono() - 2*int64(doubtMax))
+	n.emptyLonelyCaches()
+	heard(`["invalidate" (nil)]`)
+	n.posts.setApplying(false)
 	w.Contains("CLIENT LIST", "flags=t", "redir=0")
 }
 
@@ -315,7 +322,17 @@ func TestCachingCoversATransaction(t *testing.T) {
 
 // TestReadsBehindOwnWrites: a client hears of its own write only if it read the key before, and of a later write of others if it read the key last.
 func TestReadsBehindOwnWrites(t *testing.T) {
-	n := startNode(t)
+	t.Run("in apply", func(t *testing.T) { testReadsBehindOwnWrites(t, startNode(t)) })
+	t.Run("in the background", func(t *testing.T) {
+		n := startForking(t)
+		testReadsBehindOwnWrites(t, n)
+		if n.large.Beside.Load() == 0 {
+			t.Error("no request ran in the background")
+		}
+	})
+}
+
+func testReadsBehindOwnWrites(t *testing.T, n *testNode) {
 	w := n.dial(t)
 	w.Want("ACL SETUSER u on nopass ~* +@all -del", "OK")
 	const k = `["k"]`
@@ -324,8 +341,8 @@ func TestReadsBehindOwnWrites(t *testing.T) {
 		for step := range strings.FieldsSeq(x.steps) {
 			script, multi = script+"redis.call('"+step+"', KEYS[1]) ", append(multi, step+" k")
 		}
-		eval := `EVAL "` + script + `" 1 k`
-		for _, lines := range [][]string{{eval}, {"AUTH u any", eval}, append(multi, "EXEC")} {
+		eval := `EVAL "` + script + `for i=1,9 do redis.call('RPUSH', 'l', i) end" 1 k`
+		for _, lines := range [][]string{{eval}, {"AUTH u any", eval}, append(multi, "RPUSH l 1 2 3 4 5", "EXEC")} {
 			c := n.caching(t)
 			c.lines(lines...)
 			for range lines {
@@ -335,6 +352,51 @@ func TestReadsBehindOwnWrites(t *testing.T) {
 			w.Say("INCR k")
 			if later := c.told(); own != x.own || later != x.later {
 				t.Errorf("%q: heard of %q and later of %q, want %q and %q", lines, own, later, x.own, x.later)
+			}
+		}
+	}
+}
+
+// TestInvalidationLeavesWithOwnWrite: when a client has the reply to its write, it has the invalidation
+// too, without another read from its socket.
+func TestInvalidationLeavesWithOwnWrite(t *testing.T) {
+	t.Parallel()
+	const invalidation = "invalidate\r\n*1\r\n$1\r\nk\r\n"
+	for _, options := range [][]string{{"--io-threads", "1"}, {"--io-threads", "3", "--large-request-changes", "3"}} {
+		n := startNode(t, options...)
+		for _, mode := range []string{"", "BCAST PREFIX k"} {
+			conn, err := net.Dial("tcp", n.addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			conn.SetDeadline(time.Now().Add(talk.Patience))
+			buffer := make([]byte, 64<<10)
+			exchange := func(request, reply string) (got string) {
+				_, err := conn.Write([]byte(request + "\r\n"))
+				for size := 0; err == nil && !strings.Contains(got, reply); got += string(buffer[:size]) {
+					size, err = conn.Read(buffer)
+				}
+				if err != nil {
+					t.Fatalf("%q: %v after %q", request, err, got)
+				}
+				return got
+			}
+			exchange("HELLO 3\r\nCLIENT TRACKING ON "+mode+"\r\nPING", "PONG")
+			for range 10 {
+				for _, write := range [][2]string{
+					{"SET k 1", "+OK"},
+					{"DEL k", ":1"},
+					{"MULTI\r\nSADD k 1 2 3 4 5\r\nEXEC", ":5"},
+					{`EVAL "redis.call('SREM','k',1,2,3,4,5) return 'done'" 1 k`, "done"},
+					{"RPUSH k 1 2 3 4 5 6", ":6"},
+					{"BLPOP k 0", "$1\r\n1"},
+				} {
+					exchange("EXISTS k\r\nPING", "PONG")
+					if got := exchange(write[0], write[1]); !strings.Contains(got, invalidation) {
+						t.Fatalf("%v %s: the reply to %q came without the invalidation: %q", options, mode, write[0], got)
+					}
+				}
 			}
 		}
 	}

@@ -68,7 +68,11 @@ func (s *Session) mayStream() bool {
 // of keys that it has lost.
 func (s *Session) reviewWaiting() {
 	if s.cache != nil {
-		s.invalidate(interest.Notice[*Session]{To: s.cache.Cache})
+		if all := (interest.Notice[*Session]{To: s.cache.Cache}); s.pendingWrites > 0 {
+			s.svc.posts.notify([]interest.Notice[*Session]{all})
+		} else {
+			s.invalidate(all, false)
+		}
 	}
 	if b := s.blocked; b != nil && !b.allowed() {
 		b.end(b.refusal(), nil)

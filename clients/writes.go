@@ -41,7 +41,11 @@ func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.Local
 // stageCommand adds a session's write.
 func (s *Session) stageCommand(e *entry, args [][]byte) {
 	if s.large.way == large.Beside {
-		s.stageBeside(sm.Job{DB: s.db, Args: s.keepArgs(args), Op: sm.LocalOp{Spec: e.Spec, Args: args}})
+		op := sm.LocalOp{Spec: e.Spec, Args: args}
+		if e.RunsScript() {
+			s.keepsOp(&op)
+		}
+		s.stageBeside(sm.Job{DB: s.db, Args: s.keepArgs(args), Op: op})
 		return
 	}
 	l := s.loop

@@ -16,7 +16,7 @@ type Caller struct {
 	Cached  *CachedReads // nil unless the client keeps the reply in a cache
 }
 
-// CachedReads says where a script has read, between its writes. A place is the number of changes that the request had made by then.
+// CachedReads says where a script has read, between its writes. First and Last are results of keyspace.Tx.Progress.
 type CachedReads struct {
 	Any         bool
 	First, Last int
@@ -27,7 +27,7 @@ func (r *CachedReads) note(tx *keyspace.Tx) {
 	if r == nil {
 		return
 	}
-	if r.Last = len(tx.Changes()); !r.Any {
+	if r.Last = tx.Progress(); !r.Any {
 		r.Any, r.First = true, r.Last
 	}
 }

@@ -245,6 +245,14 @@ func (tx *Tx) View() View {
 // Changes returns the changes made so far. They are valid until Commit or Abort.
 func (tx *Tx) Changes() []mvcc.Change { return tx.mv.Changes() }
 
+// Progress returns the number of changes so far. Unlike Changes, it is complete on a fork too.
+func (tx *Tx) Progress() int {
+	if f := tx.space.fork; f != nil {
+		return f.Progress()
+	}
+	return len(tx.mv.Changes())
+}
+
 // Commit makes the request's changes one main revision and updates the deadlines. A request without changes takes no revision.
 func (tx *Tx) Commit() (main uint64, changed bool) {
 	tx.track()

@@ -237,6 +237,27 @@ func (f *Fork) NextCommand() {
 // Progress returns the number of changes so far.
 func (f *Fork) Progress() int { return int(f.Store.current-f.base) + len(f.Batch.tx.changes) }
 
+// LastChanges returns the Progress right after the last change of each key that the fork has
+// changed. Keys of the same name in several databases count as one.
+func (f *Fork) LastChanges() map[string]int {
+	last := map[string]int{}
+	for i := range f.keys {
+		k := &f.keys[i]
+		ref, c := f.Store.find(original(k.DB), k.Key)
+		if c == nil {
+			continue
+		}
+		rev := c.mod()
+		if c.live() {
+			rev = f.Store.item(ref, c).Mod // includes the changes of elements
+		}
+		if rev.Main > f.base {
+			last[string(k.Key)] = max(last[string(k.Key)], int(rev.Main-f.base)+int(rev.Sub))
+		}
+	}
+	return last
+}
+
 // Rollback returns to an earlier Progress, which is possible only for the present one and for 0. After the latter, no command may follow.
 func (f *Fork) Rollback(progress int) {
 	switch progress {

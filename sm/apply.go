@@ -69,6 +69,9 @@ func (m *Machine) commit() error {
 			m.o.Applied(d.node, d.incarnation, d.number)
 		}
 	}
+	if m.o.AllApplied != nil {
+		m.o.AllApplied()
+	}
 	m.done = m.done[:0]
 	return nil
 }

@@ -61,6 +61,7 @@ func (x *execution) trial(tx *keyspace.Tx, op *LocalOp) (err error) {
 	if op != nil {
 		replies = len(x.local.Out)
 	}
+	x.deferCachedReads = true
 	switch x.kind = x.d.byte(); x.kind {
 	case requestCommand:
 		x.queue = false
@@ -72,13 +73,14 @@ func (x *execution) trial(tx *keyspace.Tx, op *LocalOp) (err error) {
 	default:
 		err = errDamaged
 	}
+	x.endTrialReads(tx, op)
 	if err != nil || !tx.TooLarge() {
 		return err
 	}
 	tx.Forget()
 	if op != nil {
 		op.DropKept()
-		x.local.Out, op.Long, op.Told = x.local.Out[:replies], nil, 0
+		x.local.Out, op.Long = x.local.Out[:replies], nil
 		op.Large = &Large{Undone: true, Request: bytes.Clone(x.d.b[from:x.d.at])}
 	}
 	return nil
@@ -110,6 +112,7 @@ func (x *execution) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 		for _, tell := range f.effects {
 			tell(op)
 		}
+		x.m.reportForkReads(op, &f.reads, tx.Changes())
 		x.tellBlocked(op, f.blocked)
 	}
 }

@@ -66,6 +66,9 @@ type execution struct {
 	own    []byte // buffer for names that origin makes
 
 	loaded []mvcc.Loaded // values that the entry has read from the disk
+
+	deferCachedReads bool         // the request is a trial, or runs on a fork: see cached.go
+	cachedReads      []cachedRead // collected while deferCachedReads is set
 }
 
 // run executes the batch whose header was just read. It releases the store's lock now and then for readers.
@@ -146,7 +149,7 @@ func (x *execution) riders() {
 	for ; x.next < len(l.Ops) && l.Ops[x.next].Kind != OpRequest; x.next++ {
 		x.turn()
 		if op := &l.Ops[x.next]; op.Cache != nil {
-			x.m.o.Cached(op, nil, op.Spec, op.Args)
+			x.m.o.Cached(op, nil, commandKeys(op.Spec, op.Args))
 		}
 		switch op := &l.Ops[x.next]; {
 		case op.Kind == OpReply:
@@ -368,7 +371,7 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 			x.m.tellDenials(op, &x.write.Caller)
 		}
 		if x.write.Cached != nil {
-			x.tellCached(op, spec, tx.Changes())
+			x.noteCachedReadsOfWrite(tx, op, spec)
 		}
 		if op != nil && v.Longer(shortReplyMax) {
 			v = x.fitting(v)
@@ -379,7 +382,7 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		return resp.None, nil // no client waits for this read
 	}
 	if op.Cache != nil {
-		x.m.o.Cached(op, tx.Changes(), spec, x.args)
+		x.noteCachedRead(tx, op, spec, tx.Progress())
 	}
 	x.view = tx.View()
 	x.view.TellMisses(x.listening, true)

@@ -3,7 +3,6 @@ package sm
 import (
 	"iter"
 	"runtime/debug"
-	"slices"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -85,6 +84,7 @@ type Fork struct {
 	drafts  []mvcc.Draft
 	reply   []byte
 	long    *LongReply
+	reads   forkReads
 	blocked bool             // the command has found nothing, and its client waits
 	effects []func(*LocalOp) // on this node, for the moment at which the result is applied
 }
@@ -126,15 +126,11 @@ func (f *Fork) run(real *Machine, j *Job, refused *refusals) (err error) {
 	m := &Machine{scripting: real.scripting, forked: true, refusals: refused, o: Options{
 		Table: real.o.Table, Redirect: real.o.Redirect, ReplyMax: real.o.ReplyMax, Audience: real.o.Audience, Rights: real.o.Rights,
 	}}
-	m.o.Cached = func(_ *LocalOp, _ []mvcc.Change, spec *command.Spec, args [][]byte) {
-		args = slices.Clone(args)
-		f.effects = append(f.effects, func(op *LocalOp) { real.o.Cached(op, nil, spec, args) })
-	}
 	m.o.Denied = func(_ *LocalOp, denials []command.Denial) {
 		f.effects = append(f.effects, func(op *LocalOp) { real.tellDenials(op, &command.Caller{Denials: denials}) })
 	}
 	x, op := &m.x, j.Op
-	op.Patient = false
+	op.Patient, x.deferCachedReads = false, true
 	x.m, x.space, x.d, x.local, x.listening = m, f.keys.Space, decoder{b: j.Request}, &Local{}, true
 	x.args, x.write.Scripting, x.write.Reads = j.Args, m.scripting, &x.read.Budget
 	defer func() {
@@ -158,6 +154,7 @@ func (f *Fork) run(real *Machine, j *Job, refused *refusals) (err error) {
 	m.Lookups.Add(f.keys.Tx.Lookups())
 	hits, misses := m.Lookups.Load()
 	f.effects = append(f.effects, func(*LocalOp) { real.Lookups.Add(keyspace.Lookups{Hits: hits, Misses: misses}) })
+	f.reads = splitForkReads(f.keys, x.cachedReads)
 	f.result, f.drafts = f.keys.Result()
 	f.Result = appendNumbers(appendJob(nil, requestResult, j.ID), uint64(len(j.guards)))
 	for i := range j.guards {

@@ -63,14 +63,16 @@ type Options struct {
 	Local func(node, incarnation, number uint64) *Local
 	// Applied is called for every batch of any member when it is committed to Pebble, and again if the log has it twice.
 	Applied func(node, incarnation, number uint64)
+	// AllApplied is called after the last call of Applied for a commit.
+	AllApplied func()
 	// Incarnated is called for every incarnation that the log issues.
 	Incarnated func(node, nonce, incarnation uint64)
 	// OnCommit is called with the changes of each request, with the store's lock held and before they reach Pebble. It must copy what it keeps. op is nil
 	// if no client of this node waits for the request.
 	OnCommit func(changes []mvcc.Change, op *LocalOp)
-	// Cached is called for each command that reads for an op with a Cache, at its place in the log and with the store's lock held. before has the
-	// changes that the op's own request made in front of the read.
-	Cached func(op *LocalOp, before []mvcc.Change, spec *command.Spec, args [][]byte)
+	// Cached is called with the keys that an op with a Cache reads, at its position in the log and with
+	// the store's lock held. before has the changes that the op's own request made before the read.
+	Cached func(op *LocalOp, before []mvcc.Change, keys [][]byte)
 	// Rights returns the rights with which the reads of an op run; nil allows everything.
 	Rights func(op *LocalOp) *acl.Rights
 	// Drafted gets the number of changes of drafts, which OnCommit leaves out.

@@ -150,6 +150,17 @@ func (c *Caches[O]) Remember(own *Cache[O], args [][]byte, at []int) {
 	c.post(dropped)
 }
 
+// RememberKeys is Remember for a list of keys.
+func (c *Caches[O]) RememberKeys(own *Cache[O], keys [][]byte) {
+	c.mu.Lock()
+	for _, key := range keys {
+		c.keys.Add(own.id, key)
+	}
+	dropped := c.drop(dropsPerRead)
+	c.mu.Unlock()
+	c.post(dropped)
+}
+
 // Fresh returns those keys at the indexes at of args that are not yet remembered for the client.
 func (c *Caches[O]) Fresh(own *Cache[O], args [][]byte, at []int) (keys [][]byte) {
 	c.mu.Lock()

@@ -1,0 +1,105 @@
+package sm
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// This file reports the reads of clients with a cache to Options.Cached. The order of a request's
+// reads and writes decides what its client is told, wherever the request runs:
+//
+//	GET k, INCR k           k is invalidated
+//	INCR k, GET k           k is not invalidated, and is tracked from then on
+//	GET k, INCR k, GET k    k is invalidated, and is tracked from then on
+//
+// A trial may be rolled back, and a fork has no effect until its result is applied. So their reads
+// are collected, and reported when the request takes effect.
+
+// cachedRead is a read whose reply the client may cache.
+type cachedRead struct {
+	progress int // of the request at the time of the read: see keyspace.Tx.Progress
+	keys     [][]byte
+}
+
+// commandKeys returns the keys among the arguments of a command.
+func commandKeys(spec *command.Spec, args [][]byte) (keys [][]byte) {
+	var buffer [8]int
+	for _, at := range spec.Keys.Positions(buffer[:0], args) {
+		if at < len(args) {
+			keys = append(keys, args[at])
+		}
+	}
+	return keys
+}
+
+// noteCachedRead handles a read of the keys in x.args that took place at the given progress of tx.
+func (x *execution) noteCachedRead(tx *keyspace.Tx, op *LocalOp, spec *command.Spec, progress int) {
+	progress = min(progress, tx.Progress()) // the changes of a script that was stopped are gone
+	if keys := commandKeys(spec, x.args); x.deferCachedReads {
+		x.cachedReads = append(x.cachedReads, cachedRead{progress, keys})
+	} else {
+		x.m.o.Cached(op, tx.Changes()[:progress], keys)
+	}
+}
+
+// noteCachedReadsOfWrite handles the reads of a command that may write. A script counts as reading
+// all its keys at its first read and at its last.
+func (x *execution) noteCachedReadsOfWrite(tx *keyspace.Tx, op *LocalOp, spec *command.Spec) {
+	switch r := x.write.Cached; {
+	case r.Any:
+		x.noteCachedRead(tx, op, spec, r.First)
+		x.noteCachedRead(tx, op, spec, r.Last)
+	case spec.ReadsOnly(x.args):
+		x.noteCachedRead(tx, op, spec, tx.Progress())
+	}
+}
+
+// endTrialReads reports the reads of a trial, unless the trial is about to be rolled back.
+func (x *execution) endTrialReads(tx *keyspace.Tx, op *LocalOp) {
+	reads, changes := x.cachedReads, tx.Changes()
+	x.deferCachedReads, x.cachedReads = false, nil
+	if len(reads) == 0 || tx.TooLarge() {
+		return
+	}
+	for _, r := range reads {
+		x.m.o.Cached(op, changes[:min(r.progress, len(changes))], r.keys)
+	}
+}
+
+// forkReads has the keys that a fork has read for a client with a cache. A key may be in both lists.
+type forkReads struct {
+	beforeWrite [][]byte // the request changed the key after the read
+	final       [][]byte // the read saw the key as the request leaves it
+}
+
+// splitForkReads sorts the reads of a fork that has run.
+func splitForkReads(f *keyspace.Fork, reads []cachedRead) (split forkReads) {
+	if len(reads) == 0 {
+		return split
+	}
+	lastChanges := f.LastChanges()
+	for _, r := range reads {
+		for _, key := range r.keys {
+			if lastChanges[string(key)] > r.progress {
+				split.beforeWrite = append(split.beforeWrite, key)
+			} else {
+				split.final = append(split.final, key)
+			}
+		}
+	}
+	return split
+}
+
+// reportForkReads reports the reads of a fork whose result has made these changes.
+func (m *Machine) reportForkReads(op *LocalOp, reads *forkReads, changes []mvcc.Change) {
+	if len(reads.beforeWrite) > 0 {
+		m.o.Cached(op, nil, reads.beforeWrite)
+	}
+	if len(reads.final) > 0 {
+		ofDraft := func(c mvcc.Change) bool { return c.Keyspace == mvcc.DraftSpace }
+		m.o.Cached(op, slices.DeleteFunc(slices.Clone(changes), ofDraft), reads.final) // the list that OnCommit will get
+	}
+}
