@@ -17,7 +17,7 @@ type Guard struct {
 // Guard returns the guard for a WATCH on this view. It keeps key.
 func (v *View) Guard(key []byte) Guard {
 	it, _ := v.Find(key)
-	return Guard{DB: v.db, Key: key, Rev: watched(v.mv, &it), View: v.mv.Revision()}
+	return Guard{DB: v.db, Key: key, Rev: v.space.watched(v.mv, &it), View: v.mv.Revision()}
 }
 
 // Holds reports whether the guard's key is unchanged. It changes nothing, and does not end due keys.
@@ -44,7 +44,7 @@ func (tx *Tx) Holds(g *Guard) bool {
 	case tx.space.slots != nil && g.View < tx.space.slots.Spans.At(slot.Of(g.Key)).Since: // another shard had the key meanwhile
 		return false
 	case !g.Rev.IsZero():
-		return live && watched(mv, &it) == g.Rev && mv.Rebound(g.DB, g.View) == 0
+		return live && tx.space.watched(mv, &it) == g.Rev && mv.Rebound(g.DB, g.View) == 0
 	case live || g.View < mv.Compacted():
 		return false
 	}
@@ -53,13 +53,21 @@ func (tx *Tx) Holds(g *Guard) bool {
 
 // watched returns the newest change of a key that breaks a WATCH. For a stream, changes of its groups do not count. It returns the newest of
 // three revisions, all of which survive compaction: those of the key itself, of the last entry, and of the last removal.
-func watched(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
+func (s *Space) watched(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 	if it.Type != mvcc.Stream || it.Ref == 0 {
 		return it.Mod
 	}
 	rev := mv.OwnRevision(*it)
 	c := StreamContent{c: mv.Collection(*it)}
 	h := c.head()
+	if s.semantics >= SemanticsOfRelease4 {
+		// Release 0.3.0 stored the head of a copied stream with a revision of the other group. That may
+		// be in this group's future, where it would hide all changes.
+		e, _ := c.c.Side.Find(sideHead, nil)
+		if written := (mvcc.Revision{Main: e.Main, Sub: e.Sub}); h.at.Compare(written) > 0 {
+			h.at = written
+		}
+	}
 	if h.at.Compare(rev) > 0 {
 		rev = h.at
 	}

@@ -59,7 +59,7 @@ func (tx *Tx) Take(piece []byte, slots *slot.Set) error {
 	if slots != nil {
 		keys.Wanted = slots.HasKey
 	}
-	err := tx.mv.Take(piece, keys)
+	err := tx.mv.Take(piece, keys, tx.restampHead)
 	tx.Select(tx.db) // which may have been flushed
 	if errors.Is(err, mvcc.ErrOrder) {
 		tx.Rollback(mark)
@@ -67,6 +67,23 @@ func (tx *Tx) Take(piece []byte, slots *slot.Set) error {
 		panic(&DiskError{err})
 	}
 	return err
+}
+
+// restampHead gives the head of a stream from another group a revision of this one, since WATCH
+// compares it with those of the entries.
+func (tx *Tx) restampHead(stream *mvcc.Item, e *mvcc.Element) {
+	if e.Major != sideHead || !tx.Since(SemanticsOfRelease4) {
+		return
+	}
+	var h streamHead
+	h.decode(e.Value)
+	c := StreamContent{c: tx.mv.Collection(*stream)}
+	if old := c.head(); h.removed == old.removed { // XSETID, which does not break a WATCH
+		h.at = old.at
+	} else {
+		h.at = tx.stamp()
+	}
+	e.Value = h.append(nil)
 }
 
 // NoteSlots tells followers of the log of changes which slots the shard has got and lost. It reports whether there were any.

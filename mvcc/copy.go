@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"slices"
 )
 
 // A copy of some keys is read in pages: first the keys as of a revision, then the changes since. A Place says where the next page begins, and
@@ -23,6 +24,8 @@ const (
 	stepOrders  = 64        // that are read under one hold of the lock
 	pageSteps   = 200       // of the walk over names, or of reading changes
 	stepChanges = 500       // that one step reads
+
+	orderedBytesMax = 1 << 20 // of a hash whose fields keep their order, for which one step reads them all
 )
 
 // Errors of Copy.
@@ -60,6 +63,11 @@ type Page struct {
 	Next   Place
 	Newest bool // no changes were left to read
 
+	// WholeAt is the revision up to which the page may lack elements that changed after the copy began.
+	// The copy shows no state of the store before it has the changes up to there. WholeAt may be above
+	// Store.Revision, since the walk also sees changes that are not published yet.
+	WholeAt uint64
+
 	orders, inPiece, bytes int
 	leased                 bool
 }
@@ -77,11 +85,32 @@ func (p *Page) add(o order) {
 
 // addString adds an order with a value of any length.
 func (p *Page) addString(o order, value []byte) {
+	if o.kind == orderPut && len(value) > pieceBytes {
+		p.addSparse(o, value)
+		return
+	}
 	for more := true; more; more = len(value) > 0 {
 		n := min(len(value), pieceBytes)
 		o.value, value = value[:n], value[n:]
 		p.add(o)
 		o.kind, o.number = orderPatch, o.number+uint64(n)
+	}
+}
+
+// addSparse adds a long string without its pages of zeros, so that the gaps of a bitmap take no
+// memory or disk in the target either. The first and the last page are always sent.
+func (p *Page) addSparse(o order, value []byte) {
+	for from, to := 0, 0; from < len(value); from = to {
+		for from > 0 && from+sparsePage < len(value) && isZero(value[from:]) {
+			from += sparsePage
+		}
+		to = from + sparsePage
+		for to < len(value) && to-from < pieceBytes && !isZero(value[to:]) {
+			to += sparsePage
+		}
+		o.number, o.value = uint64(from), value[from:min(to, len(value))]
+		p.add(o)
+		o.kind = orderPatch
 	}
 }
 
@@ -114,6 +143,7 @@ func (s *Store) copyKeys(p *Page, keys Choice) error {
 	if err != nil {
 		return err
 	}
+	p.WholeAt = s.current
 	left := stepOrders
 	room := func() bool { left--; return err == nil && left >= 0 && !p.full() }
 	v.Step(&p.Next.Walk, keys.Databases, keys.wants, func(it *Item) (whole bool) {
@@ -138,6 +168,9 @@ func (s *Store) copyElements(p *Page, o order, k *collection, room func() bool) 
 	at, c := &p.Next, s.open(s.forest, k, k.root, k.scores)
 	if at.Tree == 0 {
 		p.add(o)
+		if fields, ok := orderedFields(c, o.attr.Type, at.Revision); ok {
+			return true, p.addFields(o, c, fields)
+		}
 		at.Tree = 1
 	}
 	for whole = true; at.Tree == 1 || at.Tree == 2 && o.attr.Type == Stream; at.Tree, at.Major, at.Name = at.Tree+1, 0, nil {
@@ -162,6 +195,36 @@ func (s *Store) copyElements(p *Page, o order, k *collection, room func() bool) 
 	}
 	at.Tree = 0
 	return true, nil
+}
+
+// orderedFields returns the fields of a small hash that have not changed since a revision, oldest
+// first. Clients see them in that order, so the target has to write them in it.
+func orderedFields(c Collection, t Type, main uint64) (fields []Element, ok bool) {
+	if t != Hash || c.Len() > OrderedFieldsMax {
+		return nil, false
+	}
+	size := 0
+	c.Ascend(0, func(e *Element) bool {
+		if e.Main <= main {
+			fields, size = append(fields, *e), size+len(e.Name)+e.Len()
+		}
+		return size <= orderedBytesMax
+	})
+	slices.SortFunc(fields, func(a, b Element) int { return Revision{a.Main, a.Sub}.Compare(Revision{b.Main, b.Sub}) })
+	return fields, size <= orderedBytesMax
+}
+
+func (p *Page) addFields(o order, c Collection, fields []Element) (err error) {
+	o.kind = orderElement
+	for i := range fields {
+		e := &fields[i]
+		o.number, o.name, o.attr.Deadline = e.Major, e.Name, e.Deadline
+		if o.value, err = c.Load(e); err != nil {
+			return err
+		}
+		p.add(o)
+	}
+	return nil
 }
 
 func (p *Page) addChange(l *Logged, keys Choice) error {

@@ -58,8 +58,8 @@ var ErrOrder = errors.New("the copied changes do not fit the keys here")
 const takenLengthMax = 1 << 31
 
 // Take carries out a piece of a Page. It changes only keys that are chosen. After ErrOrder the caller has to roll back; any other error is one of the
-// disk.
-func (tx *Tx) Take(piece []byte, keys Choice) error {
+// disk. adaptSide may change an element before it is put on the side of a stream; it may be nil.
+func (tx *Tx) Take(piece []byte, keys Choice, adaptSide func(stream *Item, e *Element)) error {
 	var o order
 	for d := (decoder{b: piece}); len(d.b) > 0; {
 		if o.decode(&d); d.bad || !keys.has(uint64(o.db), o.key) || o.kind == orderRename && !keys.has(o.number, o.name) {
@@ -71,7 +71,7 @@ func (tx *Tx) Take(piece []byte, keys Choice) error {
 		case o.kind == orderSwap && keys.Wanted == nil && keys.has(o.number, nil):
 			tx.Swap(o.db, uint32(o.number))
 		default:
-			if err := tx.takeKey(&o); err != nil {
+			if err := tx.takeKey(&o, adaptSide); err != nil {
 				return err
 			}
 		}
@@ -79,7 +79,7 @@ func (tx *Tx) Take(piece []byte, keys Choice) error {
 	return nil
 }
 
-func (tx *Tx) takeKey(o *order) error {
+func (tx *Tx) takeKey(o *order, adaptSide func(*Item, *Element)) error {
 	ks := tx.Keyspace(o.db)
 	from, name := ks, o.key
 	if o.kind == orderRename {
@@ -106,12 +106,12 @@ func (tx *Tx) takeKey(o *order) error {
 		}
 		tx.Patch(ks, o.key, o.attr, whole, int(o.number), o.value)
 	default:
-		return tx.takeElement(&it, o)
+		return tx.takeElement(&it, o, adaptSide)
 	}
 	return nil
 }
 
-func (tx *Tx) takeElement(it *Item, o *order) error {
+func (tx *Tx) takeElement(it *Item, o *order, adaptSide func(*Item, *Element)) error {
 	e := Element{Major: o.number, Name: o.name, Value: o.value, Deadline: o.attr.Deadline}
 	switch {
 	case it.Type == String, e.Deadline != 0 && it.Type != Hash:
@@ -121,6 +121,9 @@ func (tx *Tx) takeElement(it *Item, o *order) error {
 	case o.kind == orderRemove:
 		tx.DeleteElement(it.Ref, e)
 	case o.kind == orderSide && it.Type == Stream:
+		if adaptSide != nil {
+			adaptSide(it, &e)
+		}
 		tx.PutSide(it, e)
 	case o.kind == orderNoSide && it.Type == Stream:
 		tx.DeleteSide(it, e)
