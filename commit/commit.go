@@ -47,6 +47,8 @@ type Options struct {
 	Log   *slog.Logger
 	Clock *members.Clock
 	Spend func(bytes int) // is told how many bytes clients are about to add to the log
+
+	Memory int64 // bytes that the node may use; 0 if that is not known
 }
 
 // Batch is a batch of writes, with the receivers of their replies.
@@ -66,6 +68,7 @@ type Writer struct {
 	log     *slog.Logger
 	clock   *members.Clock
 	spend   func(bytes int)
+	memory  int64
 	machine *sm.Machine
 	replica *replica.Replica
 	ready   atomic.Pointer[replica.Batcher[*sm.Local]] // Batcher, for callbacks that may run before Start; nil until then
@@ -89,7 +92,8 @@ type Writer struct {
 
 // New returns a Writer that follows the configuration. The state machine may call it before Start, while it replays the log.
 func New(o Options) *Writer {
-	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, spend: o.Spend}
+	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, spend: o.Spend, memory: o.Memory}
+	w.SetPinned(NothingPinned)
 	w.locals.New = func() any { return new(sm.Local) }
 	w.configure(nil)
 	o.Conf.Subscribe(w.configure)

@@ -44,6 +44,8 @@ const (
 type room struct {
 	limit atomic.Int64 // maxmemory; 0 if there is none or the policy is noeviction
 
+	pinned atomic.Uint64 // the history after this revision is needed by a reader: see pinned.go
+
 	left     atomic.Int64 // bytes that writes may add before JudgeRoom looks at the data again
 	inFlight atomic.Int64 // bytes that writes in flight may add, less those of the keys evicted in front of them
 	claims   atomic.Int32 // claims that are not released yet
@@ -260,7 +262,7 @@ func (w *Writer) MakeRoom(c *Claim, writes int) (f Front) {
 	r.left.Store(-over)
 	if r.shed {
 		excess := m.Used + r.inFlight.Load() - limit
-		if garbage := shedHistory(&f, space.Store, m.Past, excess, limit); garbage > 0 {
+		if garbage := w.shedHistory(&f, space.Store, m.Past, excess, limit); garbage > 0 {
 			f.add(0, CompactStep(shedSteps+shedPerWrite*(writes+len(c.victims))+shedHastily(garbage, excess, written)))
 		}
 	}
@@ -270,7 +272,7 @@ func (w *Writer) MakeRoom(c *Claim, writes int) (f Front) {
 
 // shedHistory compacts as many bytes of history as the data exceeds its limit by, but leaves a share. past is the size of the history, and over is the
 // excess. It returns how many compacted versions there are to be freed, at most.
-func shedHistory(f *Front, store *mvcc.Store, past, over, limit int64) (garbage int64) {
+func (w *Writer) shedHistory(f *Front, store *mvcc.Store, past, over, limit int64) (garbage int64) {
 	share := limit / historyShare / 2
 	if over <= 0 || past <= share {
 		return 0
@@ -279,7 +281,11 @@ func shedHistory(f *Front, store *mvcc.Store, past, over, limit int64) (garbage 
 	garbage = int64(store.Garbage())
 	keptBytes := int64(float64(past) * ratio(kept, kept+garbage))
 	if target := max(share, past-over-share); keptBytes > target {
-		rev := store.RevisionBefore(int(float64(kept) * ratio(target, keptBytes)))
+		leaving := func(bytes int64) uint64 { return store.RevisionBefore(int(float64(kept) * ratio(bytes, keptBytes))) }
+		rev := leaving(target)
+		if pinned := w.room.pinned.Load(); pinned < rev {
+			rev = min(rev, max(pinned, leaving(w.pinnedBytesMax(limit))))
+		}
 		if rev > store.Compacted() {
 			f.add(0, [][]byte{[]byte("COMPACT"), strconv.AppendUint(nil, rev, 10)})
 			garbage += kept

@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/fromredis/internal/redisrepl"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
+	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -200,6 +201,28 @@ func (n *Intake) source(address string) (from redisrepl.Source, err error) {
 		from.TLS, err = tlsconf.Source(view)
 	}
 	return from, err
+}
+
+// Ask sends one command to a server that is to be followed. It connects and logs in as the link
+// does, by tls-replication, masteruser and masterauth.
+func (n *Intake) Ask(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error) {
+	source, err := n.source(address)
+	if err != nil {
+		return client.Reply{}, err
+	}
+	raw, err := source.Connect(ctx)
+	if err != nil {
+		return client.Reply{}, err
+	}
+	defer raw.Close()
+	defer context.AfterFunc(ctx, func() { raw.Close() })()
+	conn := client.Over(raw)
+	if login := source.Login(); login != nil {
+		if _, err := conn.Do(within, login...); err != nil {
+			return client.Reply{}, err
+		}
+	}
+	return conn.Do(within, args...)
 }
 
 // State describes how far the group is with following, in the terms of Redis. Only the leader has the link to the server. The other nodes conclude from the log

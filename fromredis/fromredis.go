@@ -27,7 +27,8 @@ type Options struct {
 	Table  *command.Table // finds the commands that imported data may contain
 	Memory int64          // bytes that the node may use; 0 if that is not known
 	Writer *commit.Writer
-	Group  func() (id uint64, addresses []string) // of this node's group, and of its members for clients
+	// Group returns the id of this node's group, and the addresses of its members for a client with or without TLS.
+	Group func(secure bool) (id uint64, addresses []string)
 	// Submit proposes a command for the database db. origin is the name under which its changes are recorded. done must not block.
 	Submit func(origin string, db uint32, args [][]byte, done commit.Decided)
 	// Propose adds a request to the next batch. appendTo appends the request, which has about size bytes, to the batch. done must not block.

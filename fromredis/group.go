@@ -82,7 +82,7 @@ func (l *followLink) followGroup(ctx context.Context, source redisrepl.Source, a
 			return err
 		}
 	}
-	if g.question.Group, _ = l.node.Group(); at.Phase == sm.FollowStream {
+	if g.question.Group, _ = l.node.Group(false); at.Phase == sm.FollowStream {
 		g.question.History, g.question.Place = at.History, mvcc.Place{Revision: at.Offset, Walk: mvcc.Walk{Done: true}}
 	}
 	for rest := restLeast; ctx.Err() == nil; {

@@ -39,7 +39,7 @@ type pagesQuestion struct {
 // pagesAnswer describes the pages behind the place of a question.
 type pagesAnswer struct {
 	History   string   `json:"history"`  // names the group. A restored one has another name, since its revisions may mean other changes
-	Revision  uint64   `json:"revision"` // the newest one when the pages were read
+	Revision  uint64   `json:"revision"` // the newest one when the pages were read; at least their mvcc.Page.WholeAt
 	Semantics uint64   `json:"semantics"`
 	Members   []string `json:"members"`
 
@@ -71,8 +71,8 @@ type asker struct {
 	asked    time.Time
 }
 
-// Pages runs RAFT PAGES. It blocks.
-func (n *Intake) Pages(text []byte) resp.Value {
+// Pages runs RAFT PAGES, for a connection with or without TLS. It blocks.
+func (n *Intake) Pages(text []byte, secure bool) resp.Value {
 	var q pagesQuestion
 	if json.Unmarshal(text, &q) != nil {
 		return resp.Error("ERR the question is not understood")
@@ -80,7 +80,7 @@ func (n *Intake) Pages(text []byte) resp.Value {
 	if n.Writer.AwaitReadIndex() != nil { // a member that is cut off would answer for ever that nothing is new
 		return commit.NoQuorum
 	}
-	own, addresses := n.Group()
+	own, addresses := n.Group(secure)
 	a := pagesAnswer{History: historyOf(own), Members: addresses}
 	var pieces [][]byte
 	err := n.machine.Beside(func(s *keyspace.Space) (err error) {
@@ -92,11 +92,14 @@ func (n *Intake) Pages(text []byte) resp.Value {
 		case q.History != a.History:
 			a.Anew = true
 		default:
-			n.pages.note(q.Group, q.Place.Revision)
+			n.pin(q.Group, q.Place.Revision)
 			pieces, err = readPages(s, q.Place, &a)
 		}
 		n.pages.addLibraries(s, q.Libraries, &a)
-		a.Revision, a.Semantics = s.Store.Revision(), n.machine.Semantics()
+		a.Revision, a.Semantics = max(a.Revision, s.Store.Revision()), n.machine.Semantics()
+		if a.Anew {
+			n.pin(q.Group, a.Revision)
+		}
 		return err
 	})
 	if err != nil {
@@ -133,7 +136,7 @@ func readPages(s *keyspace.Space, at mvcc.Place, a *pagesAnswer) (pieces [][]byt
 			size += len(piece)
 		}
 		pieces, a.Pages = append(pieces, p.Pieces...), append(a.Pages, pageHead{len(p.Pieces), p.Next})
-		at, newest = p.Next, p.Newest
+		at, newest, a.Revision = p.Next, p.Newest, max(a.Revision, p.WholeAt)
 	}
 	return pieces, nil
 }
@@ -158,7 +161,10 @@ func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesAnswer
 	}
 }
 
-func (p *pageSource) note(group, revision uint64) {
+// pin keeps the history after a revision for a group.
+func (n *Intake) pin(group, revision uint64) {
+	defer n.Writer.Pin(revision)
+	p := &n.pages
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.askers == nil {
@@ -168,14 +174,15 @@ func (p *pageSource) note(group, revision uint64) {
 }
 
 // Held returns the oldest revision that a group which follows this node still needs. ok is false if none needs any.
+// A group that compaction has passed still counts, since it is about to begin a new copy.
 func (n *Intake) Held(compacted uint64) (rev uint64, ok bool) {
 	p := &n.pages
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.askers, func(_ uint64, a asker) bool { return a.revision < compacted || time.Since(a.asked) > askerLife })
+	maps.DeleteFunc(p.askers, func(_ uint64, a asker) bool { return time.Since(a.asked) > askerLife })
 	rev = math.MaxUint64
 	for _, a := range p.askers {
-		rev = min(rev, a.revision)
+		rev = min(rev, max(a.revision, compacted))
 	}
 	return rev, len(p.askers) > 0
 }

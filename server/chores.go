@@ -61,9 +61,10 @@ type revisionAt struct {
 func startChores(srv *Server) *chores {
 	c := &chores{srv: srv, ended: make(chan struct{}), more: make(chan struct{}, 1), rounds: make(chan struct{})}
 	c.expireOn.Store(true)
-	c.done.Add(2)
+	c.done.Add(3)
 	go c.run(choreTick, c.more, c.turn)
 	go c.run(housekeepingEvery, c.rounds, c.housekeeping)
+	go c.run(housekeepingEvery, nil, srv.clients.CheckCaches)
 	return c
 }
 
@@ -92,6 +93,7 @@ func (c *chores) run(every time.Duration, more <-chan struct{}, turn func()) {
 // turn frees memory. On the leader it then proposes the next step of expiry, eviction or compaction, unless an earlier step is not decided yet.
 func (c *chores) turn() {
 	c.srv.coolDown()
+	c.srv.pinHistory()
 	l := c.srv.replica.Leader()
 	leads := l.Known && l.Self && c.takenOver(l)
 	c.srv.intake.Turn(leads, c.done.Go, c.ended)

@@ -114,7 +114,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("number_of_libraries", r.libraries)
 	w.size("maxmemory", srv.conf.Bytes("maxmemory"))
 	w.field("maxmemory_policy", srv.conf.String("maxmemory-policy"))
-	w.field("mem_not_counted_for_evict", r.used-r.data.Used)
+	w.field("mem_not_counted_for_evict", r.used-r.data.Used+srv.writer.PinnedBytes(r.data))
 	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rss, r.used)))
 	w.field("mem_fragmentation_bytes", r.rss-r.used)
 	w.field("mem_clients_slaves", 0)

@@ -5,7 +5,7 @@
 //
 // # Goroutines
 //
-//   - Two run the chores, and start others for slow ones: giving memory or disk space back, the first duties of a new leader, handing the
+//   - Three run the chores, and start others for slow ones: giving memory or disk space back, the first duties of a new leader, handing the
 //     leadership over. All end at chores.end, and chores.wait waits for them.
 //   - One writes each backup, until its pipe is read or closed. backups.stop waits for it.
 //   - The metrics port has one for each listener and each connection, until probes.stop. The console asks other members from further ones, for

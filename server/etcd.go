@@ -1,6 +1,8 @@
 package server
 
 import (
+	"math"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -65,6 +67,8 @@ func (srv *Server) heldHere(compacted uint64) (rev uint64, ok bool) {
 	}
 	hold(srv.clients.Changes().Held(compacted))
 	hold(srv.intake.Held(compacted))
+	moving := srv.shards.Held() // a shard that copies slots reads the changes too
+	hold(max(moving, compacted), moving != math.MaxUint64)
 	if s := srv.etcd.Load(); s != nil {
 		hold(s.Held(compacted))
 	}
@@ -74,7 +78,7 @@ func (srv *Server) heldHere(compacted uint64) (rev uint64, ok bool) {
 // toldHeld returns the result of heldHere as it is sent to other members: see watch.Log.Told.
 func (srv *Server) toldHeld() uint64 {
 	changes := srv.clients.Changes()
-	if _, followed := srv.intake.Held(0); !followed && srv.etcd.Load() == nil {
+	if _, followed := srv.intake.Held(0); !followed && srv.etcd.Load() == nil && srv.shards.Held() == math.MaxUint64 {
 		return changes.Told()
 	}
 	_, compacted := changes.Revisions()

@@ -223,7 +223,11 @@ func (x *export) write(srv *Server, to *exportFile, o keyspace.ExportOptions) er
 		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10), "used-mem", strconv.FormatInt(used, 10),
 			"aof-base", "0", "redoubt-ver", srv.version, "redoubt-revision", strconv.FormatUint(rev, 10)}
 	}
-	if err := srv.machine.Export(to, o, func(rev uint64) { srv.exports.hold(x, rev) }, x.stop); err != nil {
+	started := func(rev uint64) {
+		srv.exports.hold(x, rev)
+		srv.writer.Pin(rev)
+	}
+	if err := srv.machine.Export(to, o, started, x.stop); err != nil {
 		return err
 	}
 	srv.writer.AwaitSync()

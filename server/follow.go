@@ -22,9 +22,11 @@ func (srv *Server) newIntake() *fromredis.Intake {
 	return fromredis.New(fromredis.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Table: srv.clients.Table(), Memory: srv.memory,
 		Writer: srv.writer, Submit: srv.writer.SubmitFor,
-		Group: func() (id uint64, addresses []string) {
+		Group: func(secure bool) (id uint64, addresses []string) {
 			for _, m := range srv.machine.Members() {
-				addresses = append(addresses, m.Client)
+				host, text, _ := net.SplitHostPort(m.Client)
+				port, _ := strconv.Atoi(text)
+				addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(srv.clientPort(m.Node, port, secure))))
 			}
 			return srv.replica.Cluster(), addresses
 		},
@@ -36,8 +38,8 @@ func (srv *Server) newIntake() *fromredis.Intake {
 
 // raftPages runs RAFT PAGES.
 func (srv *Server) raftPages(s *clients.Session, args [][]byte) resp.Value {
-	question := bytes.Clone(args[2])
-	return s.Later(func() resp.Value { return srv.intake.Pages(question) })
+	question, secure := bytes.Clone(args[2]), s.Peer().TLS
+	return s.Later(func() resp.Value { return srv.intake.Pages(question, secure) })
 }
 
 // followFresh is the time after which a copy that has not grown counts as stopped.

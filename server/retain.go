@@ -4,6 +4,8 @@ import (
 	"math"
 	"strconv"
 	"time"
+
+	"github.com/redoubt-db/redoubt/commit"
 )
 
 // This file decides how much history the group keeps. It runs in the housekeeping of the leader.
@@ -91,12 +93,27 @@ func (srv *Server) followedAnywhere(compacted uint64) (rev uint64, ok bool) {
 		rev = math.MaxUint64
 	}
 	for _, m := range srv.machine.Members() {
-		if h, fresh := srv.group.News(m.Node); fresh && h.Followed > compacted {
-			rev = min(rev, h.Followed-1)
+		if h, fresh := srv.group.News(m.Node); fresh && h.Followed > 0 {
+			rev = min(rev, max(h.Followed-1, compacted)) // a copy that compaction has passed begins again
 		}
 	}
-	rev = min(rev, srv.shards.Held()) // a shard that copies slots follows the changes too
 	return rev, rev != math.MaxUint64
+}
+
+// pinHistory tells the writer which history eviction has to leave. Every member does this, since
+// each evicts for its own writes.
+func (srv *Server) pinHistory() {
+	pinned := uint64(commit.NothingPinned)
+	if srv.writer.Evicts() {
+		_, compacted := srv.clients.Changes().Revisions()
+		if rev, ok := srv.followedAnywhere(compacted); ok {
+			pinned = rev
+		}
+		if rev := srv.exports.held(); rev != 0 {
+			pinned = min(pinned, rev)
+		}
+	}
+	srv.writer.SetPinned(pinned)
 }
 
 // changesFollowed returns how many changes may be kept for clients that follow the log of changes. These may take a quarter of the available memory.

@@ -136,7 +136,7 @@ func Open(o Options) (*Server, error) {
 	}
 	srv.pool = pool.New(o.Heavy)
 	srv.pool.Long = o.Long
-	srv.writer = commit.New(commit.Options{Conf: srv.conf, Log: srv.log, Clock: srv.clock, Spend: srv.disk.Spend})
+	srv.writer = commit.New(commit.Options{Conf: srv.conf, Log: srv.log, Clock: srv.clock, Spend: srv.disk.Spend, Memory: srv.memory})
 	srv.shards = srv.newShards()
 	var err error
 	if srv.clients, err = srv.newClients(o); err != nil {

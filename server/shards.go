@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
@@ -21,6 +23,9 @@ func (srv *Server) newShards() *shards.Cluster {
 		Group: srv.ownShard, Leads: srv.leads, Spend: srv.disk.Spend, Follow: srv.followMaster, Lead: srv.makeLeader,
 		Paused: func() bool { return srv.clients.Paused() },
 		Key:    func() string { return srv.users.ShardsKey() },
+		AskRedis: func(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error) {
+			return srv.intake.Ask(ctx, address, within, args...)
+		},
 	})
 }
 

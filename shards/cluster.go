@@ -52,6 +52,9 @@ type Options struct {
 	Key    func() string              // the password of keyspace.ShardsUser
 	Follow func(address string) error // has the group follow a server of Redis; "" ends that
 	Lead   func(node uint64) error    // makes a member of the group its leader
+
+	// AskRedis sends one command to a server of Redis that is to be followed.
+	AskRedis func(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error)
 }
 
 // Cluster is one node's part in a cluster of shards. Any goroutine may use it after Join.

@@ -79,12 +79,7 @@ func (c *Cluster) tellToFollow(t *slot.Table, masters []master) error {
 
 // mastersAt asks a node of a Redis Cluster for the masters, in the order of their lowest slots.
 func (c *Cluster) mastersAt(address string) ([]master, error) {
-	l, err := c.dial(c.life, address, "")
-	if err != nil {
-		return nil, err
-	}
-	defer l.close()
-	r, err := l.Do(askMax, "CLUSTER", "SLOTS")
+	r, err := c.o.AskRedis(c.life, address, askMax, "CLUSTER", "SLOTS")
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,7 @@ func (c *Cluster) page(q *question, a *answer) error {
 	c.mu.Lock()
 	c.readers[q.From] = reader{from.Revision, time.Now()}
 	c.mu.Unlock()
+	c.o.Writer.Pin(from.Revision)
 	fault := errNoState
 	_ = c.machine.Beside(func(s *keyspace.Space) error {
 		var p mvcc.Page
