@@ -1,0 +1,272 @@
+package samekey
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	seeds     = flag.Uint64("seeds", 1, "how many seeds are tried")
+	binary    = flag.String("binary", "", "server to run; built by default")
+)
+
+const (
+	bitmapBytes = 128 << 20 // the length of a bitmap at most; nearly all of it is a gap
+	rssSlack    = 96 << 20  // by which a process may be larger than the plain node; less than any bitmap
+)
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); *binary != "" {
+		os.Exit(m.Run())
+	}
+	os.Exit(process.BuildAndRun(m, binary))
+}
+
+// way writes a history. It returns the node that takes the probes, and the one on which they are observed.
+type way func(t *testing.T, history []request) (written, observed *cluster.Node)
+
+func TestKeysBehaveTheSame(t *testing.T) {
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			s := newScript(seed)
+			want := observe(t, plain, s)
+			for name, w := range map[string]way{"moved": moved, "replica": replica, "promoted": promoted, "background": background} {
+				t.Run(name, func(t *testing.T) { compare(t, observe(t, w, s), want) })
+			}
+		})
+	}
+}
+
+func plain(t *testing.T, history []request) (written, observed *cluster.Node) {
+	n := startNode(t)
+	dial(t, n).sendAll(history)
+	return n, n
+}
+
+func background(t *testing.T, history []request) (written, observed *cluster.Node) {
+	n := startNode(t, "--large-request-changes", "3")
+	dial(t, n).sendAll(history)
+	if info(t, n, "large_requests_beside_log") == "0" {
+		t.Fatal("no request ran in the background")
+	}
+	return n, n
+}
+
+func replica(t *testing.T, history []request) (written, observed *cluster.Node) {
+	source, target := startNode(t), startNode(t)
+	c := dial(t, source)
+	const ahead = 2000 // revisions of the source that the target does not have
+	c.send(request{commands: slices.Repeat([][]string{{"INCR", barrierKey}}, ahead)})
+	c.sendAll(history[:len(history)/2])
+	do(t, target, "REPLICAOF", source.Host, strconv.Itoa(source.Port))
+	c.sendAll(history[len(history)/2:])
+	revision := strconv.FormatInt(c.do("REVISION").Int, 10)
+	talk.Until(t, "the replica has caught up", func() bool { return info(t, target, "slave_repl_offset") == revision })
+	return source, target
+}
+
+func promoted(t *testing.T, history []request) (written, observed *cluster.Node) {
+	_, n := replica(t, history)
+	do(t, n, "REPLICAOF", "NO", "ONE")
+	return n, n
+}
+
+func moved(t *testing.T, history []request) (written, observed *cluster.Node) {
+	source, target := startNode(t, "--cluster-enabled", "yes"), startNode(t, "--cluster-enabled", "yes")
+	do(t, source, "RAFT", "SHARD", "ADD", target.Addr())
+	clients := []*client{dial(t, source), dial(t, target)}
+	clients[0].sendAll(history[:len(history)/2])
+	do(t, source, "RAFT", "SHARD", "MOVE", strconv.FormatInt(do(t, source, "CLUSTER", "KEYSLOT", tag).Int, 10), target.Addr())
+	for _, r := range history[len(history)/2:] {
+		talk.Until(t, "a shard takes the request", func() bool {
+			code, _, _ := strings.Cut(clients[0].send(r).Text, " ")
+			redirected := slices.Contains([]string{"MOVED", "TRYAGAIN", "EXECABORT"}, code)
+			if redirected {
+				slices.Reverse(clients)
+			}
+			return !redirected
+		})
+	}
+	talk.Until(t, "the slot has moved", func() bool { _, err := target.Do("EXISTS", tag); return err == nil })
+	return target, target
+}
+
+// observation is one thing that a client has seen.
+type observation struct {
+	what  string
+	text  string
+	bytes int64 // for sizes, which may differ by slack
+	slack int64
+}
+
+// observe runs a script in one way, and returns what clients see.
+func observe(t *testing.T, w way, s script) (seen []observation) {
+	written, observed := w(t, s.history)
+	writer, watcher, broadcast := dial(t, written), dial(t, observed), dial(t, observed)
+	writer.do("CLIENT", "TRACKING", "ON")
+	watcher.do("CLIENT", "TRACKING", "ON")
+	broadcast.do("CLIENT", "TRACKING", "ON", "BCAST")
+	for _, probe := range s.probes {
+		note := func(what string, v any) {
+			seen = append(seen, observation{what: what + probe.String(), text: fmt.Sprint(v)})
+		}
+		watcher.do("WATCH", probe.key)
+		watcher.do("EXISTS", probe.key, probe.key+"'", barrierKey)
+		note("reply to ", writer.send(probe))
+		writer.do("EXISTS", barrierKey)
+		writer.do("INCR", barrierKey)
+		note("invalidations for the writer of ", writer.invalidations())
+		note("invalidations for another client after ", watcher.invalidations())
+		note("invalidations for BCAST after ", broadcast.invalidations())
+		note("EXEC with WATCH after ", watcher.send(request{commands: [][]string{{"MULTI"}, {"EXISTS", barrierKey}, {"EXEC"}}}))
+	}
+	rss, err := strconv.ParseInt(info(t, observed, "used_memory_rss"), 10, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen = append(seen, observation{what: "used_memory_rss", bytes: rss, slack: rssSlack})
+	for _, read := range s.reads {
+		if r := watcher.send(read); read.commands[0][0] == "MEMORY" {
+			seen = append(seen, observation{what: read.String(), bytes: r.Int, slack: 512 + r.Int/2}) // leaves of trees are half full at least
+		} else {
+			seen = append(seen, observation{what: read.String(), text: r.String()})
+		}
+	}
+	return seen
+}
+
+func compare(t *testing.T, got, want []observation) {
+	const shownMax = 5
+	shown := 0
+	for i, w := range want {
+		switch g := got[i]; {
+		case g.text != w.text:
+			t.Errorf("%s:\n got %.300s\nwant %.300s", w.what, g.text, w.text)
+		case g.bytes > w.bytes+w.slack:
+			t.Errorf("%s is %d, and %d on a plain node", w.what, g.bytes, w.bytes)
+		default:
+			continue
+		}
+		if shown++; shown == shownMax {
+			return
+		}
+	}
+}
+
+func startNode(t *testing.T, args ...string) *cluster.Node {
+	t.Helper()
+	rig, err := cluster.NewRig(t.TempDir(), *binary, append(args, "--ballast-size", "0")...)
+	if err == nil {
+		t.Cleanup(rig.Close)
+		err = rig.Form(1)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rig.Nodes[0]
+}
+
+func do(t *testing.T, n *cluster.Node, args ...string) wire.Reply {
+	t.Helper()
+	r, err := n.Do(args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// info returns a field of INFO.
+func info(t *testing.T, n *cluster.Node, field string) string {
+	t.Helper()
+	_, rest, found := strings.Cut(do(t, n, "INFO", "everything").Text, "\n"+field+":")
+	if !found {
+		t.Fatalf("INFO has no %s", field)
+	}
+	value, _, _ := strings.Cut(rest, "\r")
+	return value
+}
+
+// client speaks RESP3, and collects the invalidations that come between its replies.
+type client struct {
+	*talk.Wire
+	invalidated []string
+}
+
+func dial(t *testing.T, n *cluster.Node) *client {
+	c := &client{Wire: talk.DialWire(t, n.Addr())}
+	c.do("HELLO", "3")
+	return c
+}
+
+// read returns the next reply or message.
+func (c *client) read() wire.Reply {
+	c.T.Helper()
+	r, err := c.Read()
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	if r.Kind == '>' {
+		if r.Elems[1].Nil {
+			c.invalidated = append(c.invalidated, "all keys")
+		}
+		for _, key := range r.Elems[1].Elems {
+			c.invalidated = append(c.invalidated, key.Text)
+		}
+	}
+	return r
+}
+
+// send returns the reply to the last command of a request.
+func (c *client) send(r request) (last wire.Reply) {
+	c.T.Helper()
+	for _, args := range r.commands[:len(r.commands)-1] {
+		c.Append(args...)
+	}
+	c.Send(r.commands[len(r.commands)-1]...)
+	for range r.commands {
+		for last = c.read(); last.Kind == '>'; {
+			last = c.read()
+		}
+	}
+	return last
+}
+
+func (c *client) sendAll(list []request) {
+	c.T.Helper()
+	for _, r := range list {
+		c.send(r)
+	}
+}
+
+// do sends a command that must not fail.
+func (c *client) do(args ...string) wire.Reply {
+	c.T.Helper()
+	r := c.send(request{commands: [][]string{args}})
+	if r.Err() != nil {
+		c.T.Fatalf("%v: %v", args, r)
+	}
+	return r
+}
+
+// invalidations waits for that of barrierKey, and returns the keys since the last call, sorted.
+func (c *client) invalidations() []string {
+	c.T.Helper()
+	for !slices.Contains(c.invalidated, barrierKey) {
+		c.read()
+	}
+	keys := c.invalidated
+	c.invalidated = nil
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
