@@ -39,7 +39,7 @@ INTERVAL ?= 2s
 SEED ?= 0
 chaos:
 	go test ./test/chaos -run 'TestChaos|Check' -count=1 -timeout 24h -v -args -duration $(DURATION) -round $(ROUND) -interval $(INTERVAL) \
-		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -large "$(LARGE)"
+		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)"
 
 # A rolling upgrade from a release, which is built from the history of the repository. PREVIOUS=0.2.0; CHANGED rounds of random arguments.
 .PHONY: upgrade golden golden-released

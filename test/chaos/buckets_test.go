@@ -69,6 +69,7 @@ type taken struct {
 func checkBuckets(ops []op) (wrong []string) {
 	for key, list := range byArg(ops, 3) {
 		maybe := 0
+		var lost []op // applied, without a reply
 		var all []taken
 		for _, o := range list {
 			x := taken{op: o}
@@ -77,6 +78,8 @@ func checkBuckets(ops []op) (wrong []string) {
 				wrong = append(wrong, fmt.Sprintf("%s: a node does not know the script: %s", key, o))
 			case o.result == unknown:
 				maybe++
+			case o.result == applied:
+				maybe, lost = maybe+1, append(lost, o)
 			case !o.ok():
 			default:
 				if _, err := fmt.Sscan(o.reply.Text, &x.n, &x.allowed, &x.left, &x.at); err != nil {
@@ -87,6 +90,13 @@ func checkBuckets(ops []op) (wrong []string) {
 			}
 		}
 		slices.SortStableFunc(all, func(a, b taken) int { return int(a.n - b.n) })
+		if len(all) > 0 {
+			last := all[len(all)-1]
+			lost = slices.DeleteFunc(lost, func(o op) bool { return o.end >= last.begin })
+			if last.n < int64(len(all)+len(lost)) && len(lost) > 0 {
+				wrong = append(wrong, fmt.Sprintf("%s: one of these was not applied:\n%s", key, lines(lost)))
+			}
+		}
 		for _, text := range checkBucket(all, int64(maybe)) {
 			wrong = append(wrong, key+": "+text)
 		}
@@ -145,6 +155,9 @@ func TestBucketChecker(t *testing.T) {
 		{"one that was not sent", `
 			0 5 1` + call + `1 1 19000000 1000
 			6 7 2` + call + `3 1 17025000 2000`, "nobody sent"},
+		{"one that was said to be applied", `
+			0 5 1` + call + `APPLIED
+			6 7 2` + call + `1 1 19000000 1000`, "was not applied"},
 		{"the same twice", `
 			0 5 1` + call + `1 1 19000000 1000
 			6 7 2` + call + `1 1 19000000 1000`, "were number 1"},

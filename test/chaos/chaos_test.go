@@ -34,6 +34,8 @@ var (
 const (
 	voters   = 3
 	startMax = 5 * time.Minute // limit for things that take a moment; a run at the least priority spends much of it waiting
+
+	writeTimeout = "5000" // of the servers, in milliseconds
 )
 
 // trial is one run: a group, its clients, and the replies that they got.
@@ -53,6 +55,7 @@ type trial struct {
 	tag    string     // of keys that stay in this group
 	moving sync.Mutex // held while the slot of the workloads is moved
 	trap   *trap      // reads the logs of all groups
+	source *trial     // the group that this one follows, or nil
 
 	round   int
 	stop    chan struct{} // of the round's clients
@@ -74,7 +77,7 @@ type workload struct {
 }
 
 func workloads() []workload {
-	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), etcdWatches(), etcdLocks()} // followers notes where the round begins
+	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(), etcdWatches(), etcdLocks()} // followers notes where the round begins
 }
 
 func (tr *trial) now() time.Duration { return time.Since(tr.began) }
@@ -113,6 +116,9 @@ func TestChaos(t *testing.T) {
 	if chosen == 0 {
 		chosen = uint64(time.Now().UnixNano())
 	}
+	if *sharded && *replicated {
+		t.Fatal("a shard cannot be followed: use -shards or -replica")
+	}
 	t.Logf("seed %d", chosen)
 	tr := &trial{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
@@ -120,6 +126,9 @@ func TestChaos(t *testing.T) {
 	tr.form()
 	if tr.shards = []*trial{tr}; *sharded {
 		tr.addShard()
+	}
+	if *replicated {
+		tr.addReplicaGroup()
 	}
 	tr.lanes = tr.newLanes(chosen)
 	for end := time.Now().Add(*duration); time.Now().Before(end) && !t.Failed(); tr.round++ {
@@ -247,17 +256,21 @@ func clip(text string) string {
 func (tr *trial) form() {
 	tr.Helper()
 	tr.makeFolder()
-	options := []string{"--write-timeout", "5000", "--protected-mode", "no", "--history-max-age", "60s"}
+	options := []string{"--write-timeout", writeTimeout, "--protected-mode", "no", "--history-max-age", "60s"}
 	if *few != "" {
 		options = append(options, "--large-request-changes", *few)
 	}
-	rig, err := cluster.NewRig(tr.dir, *program, options...)
+	rig, err := cluster.NewRig(tr.dir, *program, append(options, sourceOptions()...)...)
 	if err != nil {
 		tr.Fatal(err)
 	}
 	tr.rig = rig
 	rig.Patience = startMax
-	if tr.net, err = newNetwork(groups() * (voters + 1)); err != nil {
+	nodes := groups() * (voters + 1)
+	if *replicated {
+		nodes += voters + 1
+	}
+	if tr.net, err = newNetwork(nodes); err != nil {
 		tr.Logf("networks are not cut, as there are no namespaces: %v", err)
 		tr.net = nil
 	} else {
@@ -366,7 +379,11 @@ func (tr *trial) settle() {
 		tr.Error(err)
 	}
 	for _, n := range tr.voters() {
-		if err := tr.until(startMax, func() error { _, err := n.Do("SET", tr.tag+"settled", n.Name); return err }); err != nil {
+		probe := []string{"SET", tr.tag + "settled", n.Name}
+		if tr.source != nil {
+			probe = []string{"RAFT", "INFO"} // it takes no writes, and no reads during a copy
+		}
+		if err := tr.until(startMax, func() error { _, err := n.Do(probe...); return err }); err != nil {
 			tr.Error(err)
 		}
 	}

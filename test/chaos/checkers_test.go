@@ -11,7 +11,7 @@ import (
 // These tests check the checks: with histories that must not happen, written as a client would have seen them.
 
 // told is one line of such a history: begin and end in milliseconds, client, command, = and the reply as redis-cli shows
-// it, or ? for none, or ! for a refusal. Replies of several elements stand in brackets.
+// it, or ? for none, or ! for a refusal, or APPLIED. Replies of several elements stand in brackets.
 //
 //	0 5 1 INCR counter = 1
 func told(t *testing.T, text string) (ops []op) {
@@ -35,6 +35,10 @@ func told(t *testing.T, text string) (ops []op) {
 			o.kind, o.args = calm, o.args[1:]
 		case o.kind == "STALE":
 			o.kind, o.args = kindStale, o.args[1:]
+		case o.kind == "CACHED":
+			o.kind, o.args = kindCached, o.args[1:]
+		case o.kind == "REPLICA":
+			o.kind = kindLedgerRead
 		case o.kind == "LAST":
 			o.kind, o.args = calm+" GET", o.args[1:]
 		case len(o.args) == 5 && o.args[3] == "IFREV":
@@ -64,6 +68,8 @@ func answered(t *testing.T, text string) (wire.Reply, outcome) {
 		return wire.Reply{}, unknown
 	case text == "!":
 		return wire.Reply{Kind: '-', Text: "NOQUORUM"}, refused
+	case text == "APPLIED":
+		return wire.Reply{Kind: '-', Text: text}, errorOutcome(text)
 	case text == "nil":
 		return wire.Reply{Kind: '$', Nil: true}, done
 	case text == "OK":
@@ -96,6 +102,25 @@ func TestCheckers(t *testing.T) {
 			0 9 2 INCR k = ?
 			6 9 1 INCR k = (3)
 			20 21 0 LAST GET k = 3`, ""},
+		{"an INCR that was applied counts", checkCounters, `
+			0 5 1 INCR k = APPLIED
+			6 9 1 INCR k = (2)
+			20 21 0 LAST GET k = 2`, ""},
+		{"an INCR that was said to be applied is lost", checkCounters, `
+			0 5 1 INCR k = APPLIED
+			20 21 0 LAST GET k = nil`, "0 in the end; 1 were answered"},
+		{"an INCR that was said to be applied comes later", checkCounters, `
+			0 5 1 INCR k = APPLIED
+			6 7 2 GET k = nil`, "0 was read after 1 writes"},
+		{"a SET that was applied", checkObjects, `
+			0 5 1 SET k a = APPLIED
+			6 7 2 GET k = a`, ""},
+		{"a SET that was said to be applied", checkObjects, `
+			0 5 1 SET k a = APPLIED
+			6 7 2 GET k = nil`, "not linearizable"},
+		{"a push that was said to be applied", checkQueues, `
+			0 5 1 RPUSH heap a = APPLIED
+			6 7 2 LRANGE heap 0 -1 = []`, "1 elements are gone"},
 		{"a lost INCR", checkCounters, `
 			0 5 1 INCR k = (1)
 			6 9 1 INCR k = (2)

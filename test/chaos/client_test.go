@@ -16,11 +16,12 @@ type outcome int
 
 const (
 	done    outcome = iota + 1 // it took effect, between request and reply
+	applied                    // so did this one, but its reply was lost: -APPLIED
 	refused                    // it did not take effect, and will not
 	unknown                    // it may have taken effect, and may do so later
 )
 
-func (o outcome) String() string { return [...]string{"", "done", "refused", "unknown"}[o] }
+func (o outcome) String() string { return [...]string{"", "done", "applied", "refused", "unknown"}[o] }
 
 // client has one connection at a time to one node.
 type client struct {
@@ -31,6 +32,8 @@ type client struct {
 	conn  *wire.Conn
 	conns int  // connections so far
 	moved bool // it has got MOVED
+
+	onPush func(wire.Reply) // gets the messages of RESP3 that come before a reply
 }
 
 // do sends commands at once and returns the last one's reply. The commands before it may fail only if it fails too.
@@ -57,6 +60,9 @@ func (c *client) do(commands ...[]string) (wire.Reply, outcome) {
 	result := done
 	for range commands {
 		r, err := c.conn.Read()
+		for ; err == nil && r.Kind == '>'; r, err = c.conn.Read() {
+			c.onPush(r)
+		}
 		if err != nil {
 			return c.lost()
 		}
@@ -84,6 +90,9 @@ func (c *client) close() {
 // errorOutcome reads the error of a write that was not acknowledged. Other errors concern the commands themselves. Commands here cause none, except
 // for leases that have ended.
 func errorOutcome(text string) outcome {
+	if strings.HasPrefix(text, "APPLIED") {
+		return applied
+	}
 	for _, sure := range []string{"NOQUORUM", "LOADING", "BUSY", "NOSPACE", "EXECABORT", "MOVED", "TRYAGAIN", "CLUSTERDOWN"} {
 		if strings.HasPrefix(text, sure) {
 			return refused

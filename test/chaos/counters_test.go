@@ -82,7 +82,8 @@ type counted struct {
 // counter is the history of one key.
 type counter struct {
 	acked, reads, stale []counted
-	maybe               int // INCRs of unknown outcome
+	maybe               int             // writes that may have counted
+	applied             []time.Duration // ends of INCRs that have counted, with a number that is not known
 	begins              []time.Duration
 	last                *counted
 }
@@ -107,10 +108,13 @@ func readCounter(ops []op) (k counter) {
 		x := counted{value, o}
 		switch {
 		case o.kind == kindIncr || o.kind == kindIfRev:
-			if o.result == unknown {
+			switch {
+			case o.result == applied && o.kind == kindIncr:
+				k.applied = append(k.applied, o.end)
+			case o.result == applied, o.result == unknown: // the condition of SET IFREV may have failed
 				k.maybe++
 			}
-			if o.result == unknown || o.ok() && !o.reply.Nil {
+			if o.result != refused && !o.reply.Nil {
 				k.begins = append(k.begins, o.begin)
 			}
 			if o.ok() && !o.reply.Nil { // nil: another client has written meanwhile
@@ -127,6 +131,7 @@ func readCounter(ops []op) (k counter) {
 	}
 	slices.SortStableFunc(k.acked, func(a, b counted) int { return int(a.value - b.value) })
 	slices.Sort(k.begins)
+	slices.Sort(k.applied)
 	return k
 }
 
@@ -151,7 +156,8 @@ func (k counter) check() (wrong []string) {
 	}
 	k.checkReads(say)
 	k.checkStale(say)
-	if low, high := int64(len(k.acked)), int64(len(k.acked)+k.maybe); k.last != nil && (k.last.value < low || k.last.value > high) {
+	low := int64(len(k.acked) + len(k.applied))
+	if high := low + int64(k.maybe); k.last != nil && (k.last.value < low || k.last.value > high) {
 		say("it is %d in the end; %d were answered and %d are unknown", k.last.value, low, high-low)
 	}
 	return wrong
@@ -177,6 +183,9 @@ func (k counter) checkReads(say func(string, ...any)) {
 		}
 		if x.value < most.value {
 			say("%d was read after %d had been answered:\n%s\n%s", x.value, most.value, most.op, x.op)
+		}
+		if n := len(k.acked) - len(byEnd) + begunBefore(k.applied, x.begin-1); x.value >= most.value && x.value < int64(n) {
+			say("%d was read after %d writes had been applied: %s", x.value, n, x.op)
 		}
 	}
 }

@@ -15,6 +15,7 @@ func networkFaults() []fault {
 		{"the leader hears nothing", cuts, func(l *lane) error { return l.isolate(false, true, l.leader()) }},
 		{"the leader is not heard", cuts, func(l *lane) error { return l.isolate(true, false, l.leader()) }},
 		{"one is not heard", cuts, func(l *lane) error { return l.isolate(true, false, l.any()) }},
+		{"cut off one for longer than caches may be stale", minutesAndCuts, (*lane).isolateLong},
 		{"a ring with one gap", cuts, (*lane).gap},
 		{"the network comes and goes", cuts, (*lane).flap},
 	}
@@ -30,6 +31,13 @@ func (l *lane) isolate(sends, hears bool, nodes ...*cluster.Node) error {
 	}
 	l.some(2 * l.faultMax)
 	return nil
+}
+
+func (l *lane) isolateLong() error {
+	defer l.net.heal()
+	err := l.cutOff(true, true, l.any())
+	l.wait(staleMax + 2*l.faultMax)
+	return err
 }
 
 func (l *lane) cutOff(sends, hears bool, n *cluster.Node) error {

@@ -4,10 +4,11 @@
 //
 //	make chaos                                    a long run: DURATION, ROUND, INTERVAL, SEED, ONLY, WORK and FOLDER may be set
 //	make chaos SHARDS=true                        two groups, between which the keys move all the time
+//	make chaos REPLICA=true                       a full cache, and a replica group of it with readers
 //	go test ./test/chaos                          the short form, and histories with known faults for the checks
 //
 // Clients on every node count, compare and set, read stale, move money between accounts, push and pop, let keys expire, hold leases, take tokens by script, and write
-// strings, hashes, sets, sorted sets and lists. Clients of etcd's API watch a key and take a lock.
+// strings, hashes, sets, sorted sets and lists. Others use CLIENT TRACKING. Clients of etcd's API watch a key and take a lock.
 // After each round the faults end, and the replies are compared with possible histories: linearizable
 // by porcupine, or by a rule of their own. The nodes' states must have the same hash. If something is wrong, histories, logs and disks are kept, and
 // the run says where.

@@ -22,11 +22,12 @@ type fault struct {
 type needs int
 
 const (
-	nothing needs = iota + 1
-	cuts          // namespaces for networks
-	slow          // and links that delay
-	disks         // disks of their own
-	minutes       // it takes minutes, which the short form does not have
+	nothing        needs = iota + 1
+	cuts                 // namespaces for networks
+	slow                 // and links that delay
+	disks                // disks of their own
+	minutes              // it takes minutes, which the short form does not have
+	minutesAndCuts       // both
 )
 
 const (
@@ -43,7 +44,7 @@ type lane struct {
 }
 
 func (tr *trial) newLanes(seed uint64) (list []*lane) {
-	for i, faults := range [][]fault{slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults()), sideFaults()} {
+	for i, faults := range [][]fault{slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults()), sideFaults()} {
 		l := &lane{trial: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		for _, f := range faults {
 			if tr.has(f.needs) && named(f.name, *only) {
@@ -65,6 +66,8 @@ func (tr *trial) has(n needs) bool {
 		return tr.disks != nil
 	case minutes:
 		return *duration >= time.Minute
+	case minutesAndCuts:
+		return tr.has(minutes) && tr.has(cuts)
 	}
 	return true
 }
@@ -82,7 +85,7 @@ func (tr *trial) disturb(length time.Duration) {
 			for time.Now().Before(end) && !tr.Failed() {
 				l.some(2 * *interval)
 				f := l.choose()
-				if *sharded {
+				if len(tr.shards) > 1 {
 					l.trial = tr.shards[l.rng.IntN(len(tr.shards))]
 				}
 				begin := tr.now()
@@ -110,7 +113,7 @@ func (tr *trial) disturb(length time.Duration) {
 
 func (l *lane) choose() fault {
 	for {
-		if f := l.faults[l.rng.IntN(len(l.faults))]; f.needs != minutes || len(l.faults) == 1 || l.rng.IntN(seldom) == 0 {
+		if f := l.faults[l.rng.IntN(len(l.faults))]; f.needs != minutes && f.needs != minutesAndCuts || len(l.faults) == 1 || l.rng.IntN(seldom) == 0 {
 			return f
 		}
 	}

@@ -24,6 +24,7 @@ func memberFaults() []fault {
 		{"add or remove a member", nothing, (*lane).changeMembers},
 		{"replace a member", nothing, (*lane).replace},
 		{"a snapshot is needed", minutes, (*lane).away},
+		{"a snapshot overtakes writes", minutesAndCuts, (*lane).overtakeWrites},
 		{"the leader is cut off and told to remove the others", cuts, (*lane).mutiny},
 	}
 }
@@ -106,11 +107,29 @@ func (l *lane) members() int {
 
 // away keeps a node away until the log has been cut behind it, and kills it while it is caught up.
 func (l *lane) away() error {
+	if l.source != nil { // its log is filled by writes of clients, which a replica group refuses
+		l = &lane{trial: l.source, rng: l.rng}
+	}
 	n := l.any()
-	by := l.other(n)
 	n.Kill()
+	if err := l.truncateLog(n); err != nil {
+		return err
+	}
+	if l.rng.IntN(2) == 0 {
+		if err := n.Launch(); err != nil {
+			return err
+		}
+		l.some(l.faultMax)
+		n.Kill()
+	}
+	return n.Start()
+}
+
+// truncateLog returns when the others have dropped log entries that a node lacks.
+func (l *lane) truncateLog(n *cluster.Node) error {
+	by := l.other(n)
 	applied := l.applied(by)
-	err := l.until(2*startMax, func() error {
+	return l.until(2*startMax, func() error {
 		if err := l.fill(by); err != nil {
 			return err
 		}
@@ -125,17 +144,51 @@ func (l *lane) away() error {
 		}
 		return err
 	})
+}
+
+// overtakeWrites sends a small and a large write to a node that hears nothing until it needs a snapshot.
+// That is how a client gets -APPLIED. A write with that reply must be there.
+func (l *lane) overtakeWrites() error {
+	if l.source != nil {
+		l = &lane{trial: l.source, rng: l.rng}
+	}
+	n := l.other(l.leader())
+	insist := func(args ...string) (r wire.Reply, err error) {
+		err = l.until(startMax, func() error { r, err = n.Do(args...); return err })
+		return r, err
+	}
+	sizes := []int64{1, 25_000}
+	key := func(i int) string { return fmt.Sprint(l.tag, "overtaken:", l.now().Milliseconds(), ":", i) }
+	keys, conns := []string{key(0), key(1)}, make([]*wire.Conn, len(sizes))
+	_, err := insist("CONFIG", "SET", "write-timeout", strconv.FormatInt(startMax.Milliseconds(), 10))
+	for i := 0; i < len(conns) && err == nil; i++ {
+		if conns[i], err = wire.Dial(n.Addr(), startMax); err == nil {
+			defer conns[i].Close()
+			conns[i].Append("EVAL", "for i=1,ARGV[1] do redis.call('RPUSH',KEYS[1],i) end", "1", keys[i], strconv.FormatInt(sizes[i], 10))
+		}
+	}
 	if err != nil {
 		return err
 	}
-	if l.rng.IntN(2) == 0 {
-		if err := n.Launch(); err != nil {
-			return err
-		}
-		l.some(l.faultMax)
-		n.Kill()
+	err = l.cutOff(false, true, n)
+	for _, c := range conns {
+		_ = c.Flush() // the other lane may have closed it; then the outcome is unknown
 	}
-	return n.Start()
+	err = errors.Join(err, l.truncateLog(n))
+	l.net.heal()
+	for i, c := range conns {
+		c.Deadline(time.Now().Add(2 * startMax))
+		r, lost := c.Read()
+		length, fault := insist("LLEN", keys[i])
+		l.Logf("          %d items: %s", sizes[i], r)
+		if lost == nil && fault == nil && (r.Err() == nil || errorOutcome(r.Text) == applied) && length.Int != sizes[i] {
+			fault = fmt.Errorf("the reply to a write of %d items was %s, and the list has %d", sizes[i], r, length.Int)
+		}
+		err = errors.Join(err, fault)
+	}
+	_, fault := insist("DEL", keys[0], keys[1])
+	_, fault2 := insist("CONFIG", "SET", "write-timeout", writeTimeout)
+	return errors.Join(err, fault, fault2)
 }
 
 func (l *lane) applied(n *cluster.Node) int {

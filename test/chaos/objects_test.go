@@ -121,13 +121,13 @@ const undecided = "not decided: "
 func operations(ops []op) (list []porcupine.Operation) {
 	next := 1 << 20
 	for _, o := range ops {
-		if o.result == refused || o.result == unknown && reads(o.args[0]) {
+		if o.result == refused || !o.ok() && reads(o.args[0]) {
 			continue
 		}
 		p := porcupine.Operation{ClientId: o.client, Input: o, Output: "", Call: int64(o.begin), Return: int64(o.end)}
 		if o.ok() {
 			p.Output = canonical(o.args, o.reply)
-		} else {
+		} else if o.result == unknown {
 			p.Return, p.ClientId = math.MaxInt64, next
 			next++
 		}

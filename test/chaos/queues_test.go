@@ -69,7 +69,7 @@ type element struct {
 // flow is the history of lists between which elements move.
 type flow struct {
 	elements map[string]*element
-	maybe    int // pops of unknown outcome: each may have taken one element
+	maybe    int // pops without a reply: each may have taken one element
 	looked   bool
 }
 
@@ -97,7 +97,7 @@ func (f *flow) add(o op) {
 			e.takes = append(e.takes, o)
 		}
 	default:
-		if o.result == unknown {
+		if o.result == unknown || o.result == applied {
 			f.maybe++
 		}
 		if !o.ok() || o.reply.Nil {
@@ -136,7 +136,7 @@ func (f *flow) check() (wrong []string) {
 			continue
 		case len(e.takes) > 1:
 			say("%s was there %d times:\n%s", name, len(e.takes), lines(e.takes))
-		case len(e.takes) == 0 && e.push.ok():
+		case len(e.takes) == 0 && (e.push.ok() || e.push.result == applied):
 			missing = append(missing, e.push.String())
 		}
 		for _, o := range slices.Concat(e.takes, e.moves) {

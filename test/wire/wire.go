@@ -87,6 +87,9 @@ func New(c net.Conn) *Conn { return &Conn{net: c, r: bufio.NewReaderSize(c, read
 // Close closes the connection.
 func (c *Conn) Close() error { return c.net.Close() }
 
+// Buffered returns how many bytes have been received and not read yet.
+func (c *Conn) Buffered() int { return c.r.Buffered() }
+
 // Deadline fails every read and write after t.
 func (c *Conn) Deadline(t time.Time) { c.net.SetDeadline(t) }
 
