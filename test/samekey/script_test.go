@@ -27,8 +27,6 @@ type keyType struct {
 	reads    string // show all of the key
 }
 
-const anyType = "|PEXPIREAT K 4102444800000|PERSIST K|COPY K O REPLACE|COPY O K REPLACE|RENAME O K|TOUCH K"
-
 func keyTypes() []keyType {
 	return []keyType{
 		{"string", "SET K V", "SET K V|SET K V NX|SET K V KEEPTTL|SET K N|INCR K|APPEND K V|SETRANGE K N V|GETDEL K|GETEX K PERSIST", "GET K"},
@@ -100,12 +98,14 @@ func newScript(seed uint64) (s script) {
 	return s
 }
 
-// generalCommands returns templates for keys of any type. A bitmap is not copied, since COPY writes its gaps.
+// generalCommands returns templates for keys of any type. On every node, COPY writes the gaps of a
+// bitmap, and orders the fields of a hash by the store's random seed. So these two are only renamed.
 func (t keyType) generalCommands() string {
-	if t.name == "bitmap" {
-		return "|PEXPIREAT K 4102444800000|PERSIST K"
+	const always = "|PEXPIREAT K 4102444800000|PERSIST K|RENAME O K|TOUCH K"
+	if t.name == "bitmap" || t.name == "hash" {
+		return always + "|RENAME K O"
 	}
-	return anyType
+	return always + "|COPY K O REPLACE|COPY O K REPLACE"
 }
 
 // wrapper is a script that may read its key before and after a command.
