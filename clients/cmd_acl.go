@@ -103,16 +103,10 @@ func aclUsers(s *Session, _ [][]byte) resp.Value {
 	return texts(names)
 }
 
-func aclList(s *Session, _ [][]byte) resp.Value {
-	list := s.svc.users.All()
-	for i, u := range list {
-		list[i] = withDefaultFlags(u)
-	}
-	return texts(userLines(list))
-}
+func aclList(s *Session, _ [][]byte) resp.Value { return texts(userLines(s.svc.users.All())) }
 
-// withDefaultFlags returns a user as Redis 7.4 shows it, where sanitize-payload is the default. The
-// flag has no effect, and is stored only if it was given.
+// withDefaultFlags returns a user for ACL GETUSER, where Redis 7.4 shows sanitize-payload by default.
+// The flag has no effect, and is stored only if it was given.
 func withDefaultFlags(u *acl.User) *acl.User {
 	shown := *u
 	shown.Payload = cmp.Or(u.Payload, "sanitize-payload")

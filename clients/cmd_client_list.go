@@ -120,7 +120,6 @@ func (s *Session) appendInfo(b []byte, of *Session, args [][]byte) []byte {
 	number("psub", int64(c.subs[byPattern].Load()))
 	number("ssub", int64(c.subs[byShard].Load()))
 	number("multi", int64(c.multi.Load()))
-	number("watch", int64(c.watch.Load()))
 	number("qbuf", query)
 	number("qbuf-free", 0)
 	number("argv-mem", int64(argBytes))

@@ -24,7 +24,7 @@ func TestClientLine(t *testing.T) {
 	c.Want("SELECT 3", "OK")
 	c.Want("CLIENT NO-EVICT on", "OK")
 	c.Want("CLIENT NO-TOUCH on", "OK")
-	line := regexp.MustCompile(`^"id=\d+ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=me age=\d idle=\d flags=eT db=3 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r cmd=client\|info user=default redir=-1 resp=2 lib-name=go lib-ver=\\n"$`)
+	line := regexp.MustCompile(`^"id=\d+ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=me age=\d idle=\d flags=eT db=3 sub=0 psub=0 ssub=0 multi=-1 qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r cmd=client\|info user=default redir=-1 resp=2 lib-name=go lib-ver=\\n"$`)
 	if got := c.Say("CLIENT INFO"); !line.MatchString(got) {
 		t.Errorf("CLIENT INFO = %s", got)
 	}

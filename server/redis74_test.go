@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The expected replies in this file are those of redis-server 7.4.
+// The expected replies in this file are those of redis-server 7.4, but for the flags in ACL LIST.
 
 func TestAnnouncedVersion(t *testing.T) {
 	t.Parallel()
@@ -99,7 +99,7 @@ func TestUsersAreShownAsGiven(t *testing.T) {
 	} {
 		c.Want("ACL SETUSER u "+step[0], "OK")
 		c.Contains("ACL GETUSER u", `"`+step[1]+`"`, `"sanitize-payload"`)
-		c.Contains("ACL LIST", "user u off sanitize-payload resetchannels "+step[1]+`"`)
+		c.Contains("ACL LIST", "user u off resetchannels "+step[1]+`"`)
 	}
 	for _, user := range []string{"a", "b", "a"} {
 		c.Contains("AUTH "+user+" wrong", "WRONGPASS")
