@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 
@@ -19,6 +20,9 @@ import (
 
 // openDir makes and locks the data directory, and checks that this version may open it. Each error says what to do.
 func (srv *Server) openDir(dir string) error {
+	if err := srv.checkEtcdData(dir); err != nil {
+		return err
+	}
 	lock, err := datadir.Lock(dir)
 	if err != nil {
 		return err
@@ -47,6 +51,22 @@ func (srv *Server) openDir(dir string) error {
 		srv.log.Warn("Other users of this machine may be able to read the data: permissions could not be taken back", "err", words.OneLine(err.Error()))
 	}
 	srv.lock = lock
+	return nil
+}
+
+// checkEtcdData refuses a first start in etcd's data directory, whose clients would find an empty
+// store. It runs before anything there is changed. It only warns if the node has data of its own,
+// or if etcd's directory is a subdirectory: that etcd may be the source of a migration.
+func (srv *Server) checkEtcdData(dir string) error {
+	const advice = "copy the keys from the running etcd with etcdctl make-mirror"
+	found := datadir.FindEtcd(dir)
+	if slices.Contains(found, dir) && !datadir.Holds(dir) {
+		return fmt.Errorf("data directory %s holds the data of an etcd, which this server cannot read; name another directory with --dir, and %s",
+			dir, advice)
+	}
+	if len(found) > 0 && srv.conf.Int("etcd-port") != 0 {
+		srv.log.Warn("The data directory contains data of an etcd, which are not served: "+advice, "path", found[0])
+	}
 	return nil
 }
 
