@@ -115,6 +115,11 @@ func (svc *Service) revokesAs() bool {
 	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfWork)
 }
 
+// checksLeases reports whether all members know command.LeaseAs. A shard has no leases.
+func (svc *Service) checksLeases() bool {
+	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4) && svc.machine.Slots() == nil
+}
+
 // stillAllowed checks the permissions for a queued command again when EXEC runs it. It returns None if the command is still allowed.
 func (s *Session) stillAllowed(q queued) resp.Value {
 	rights := s.rights()
@@ -146,13 +151,15 @@ func (s *Session) mayReadAll(e *entry, args [][]byte, pattern []byte) bool {
 }
 
 // asUser returns the arguments of a command as they are proposed. If the command runs a script and its user has limited rights, they begin with the
-// user's name, since every replica checks the commands that the script calls. The same goes for the keys that LEASE REVOKE deletes.
+// user's name, since every replica checks the commands that the script calls. The same goes for the keys of a lease that it uses.
 func (s *Session) asUser(e *entry, args [][]byte) [][]byte {
 	switch {
 	case s.rights() == nil:
 		return args
 	case e.name == "lease|revoke" && s.svc.revokesAs():
 		return [][]byte{[]byte(command.RevokeAs), []byte(s.user().Name), args[2]}
+	case e.Leases != nil && len(e.Leases(args)) > 0 && s.svc.checksLeases():
+		return append([][]byte{[]byte(command.LeaseAs), []byte(s.user().Name)}, args...)
 	case e.ACL&acl.Scripting == 0 || e.Keys.None():
 		return args
 	}

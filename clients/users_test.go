@@ -164,3 +164,27 @@ func TestRightsOfLeases(t *testing.T) {
 	c.gets("shop:1", "(integer) 1")
 	admin.Want("EXISTS secret shop:1", "(integer) 1")
 }
+
+func TestLeaseOfAnotherUser(t *testing.T) {
+	n := startNode(t)
+	admin, c := n.dial(t), n.as(t, "resetkeys ~shop:*")
+	admin.Want("LEASE GRANT 1000000 ID 7", "(integer) 7")
+	admin.Want("SET secret v LEASE 7", "OK")
+	admin.Want("SET shop:1 v", "OK")
+	lines := []string{
+		"LEASE KEEPALIVE 7", "LEASE ATTACH 7 shop:1", "LEASE ATTACH 7" + strings.Repeat(" shop:1", 50_000), "SET shop:1 v GET lease 7",
+		"TXN THEN TXN THEN SET shop:1 v LEASE 7 END", `EVAL "return redis.call('SET', 'shop:1', 'v', 'LEASE', 7)" 0`,
+	}
+	for _, line := range lines {
+		c.lines(line, "MULTI", line, "EXEC")
+		c.gets("one of the keys", "OK", "QUEUED", "one of the keys")
+	}
+	admin.Contains("ACL LOG 1", "secret")
+	admin.Want("TTL shop:1", "(integer) -1")
+	c.lines("SET shop:2 LEASE", "SET shop:2 7 IFEQ LEASE", "SET shop:2 v LEASE 8")
+	c.gets("OK", "OK", "NOLEASE")
+
+	admin.Want("LEASE DETACH secret", "(integer) 1")
+	c.lines(lines...)
+	c.gets("1000000", "(integer) 1", "(integer) 0", `"v"`, "OK", "OK")
+}

@@ -45,7 +45,7 @@ func (s *Session) stageCommand(e *entry, args [][]byte) {
 		if e.RunsScript() {
 			s.keepsOp(&op)
 		}
-		s.stageBeside(sm.Job{DB: s.db, Args: s.keepArgs(args), Op: op})
+		s.stageBeside(sm.Job{DB: s.db, Args: s.keepArgs(s.asUser(e, args)), Op: op})
 		return
 	}
 	l := s.loop

@@ -69,7 +69,7 @@ const (
 func (c *Caller) commands(n *Nested) script.Commands {
 	var all script.Commands = n
 	if c.Rights != nil {
-		all = &judged{n, c}
+		all = &judged{Nested: n, by: c}
 	}
 	if c.Cached != nil && n.Tx != nil {
 		all = &noted{all, n, c.Cached}
@@ -80,7 +80,8 @@ func (c *Caller) commands(n *Nested) script.Commands {
 // judged has the commands of a script whose user may not run everything.
 type judged struct {
 	*Nested
-	by *Caller
+	by     *Caller
+	leases map[uint64]bool // whether the script may use them: see refuseLeases
 }
 
 // Call runs a command if the user may run it. Mistakes in the command itself are reported first, as in Redis.
@@ -91,6 +92,9 @@ func (j *judged) Call(argv [][]byte, p resp.Protocol) resp.Value {
 		}
 	} else if spec, err := j.find(argv); err == nil && builtin == "" {
 		if err := j.refuse(j.nameOf(spec, argv), spec, argv); err != nil {
+			return ErrorReply(err)
+		}
+		if err := j.refuseLeases(spec, argv); err != nil {
 			return ErrorReply(err)
 		}
 	}

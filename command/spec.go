@@ -50,6 +50,8 @@ type Spec struct {
 	// on any node, without a log entry. Within the log, Write runs in both cases, and its reply must be the same. For wrong arguments,
 	// either result is right.
 	Stores func(argv [][]byte) bool
+	// Leases returns the leases that the command renews or attaches keys to: see LeaseAs. The arity of argv is right.
+	Leases func(argv [][]byte) []uint64
 	// Quiet runs scripts that declare that they write nothing: see Scripting.Quiet.
 	Quiet func(*ReadCall) (resp.Value, error)
 	// Idle answers a writing command that changes nothing, such as DEL of absent keys. ok is false if the command might change something,

@@ -131,12 +131,8 @@ func set(c *WriteCall) (resp.Value, error) {
 
 func setWith(c *WriteCall) (resp.Value, error) {
 	s := setCall{expiry: expiry{name: "set"}}
-	for i := 3; i < c.Len(); {
-		n := s.option(c, i)
-		if n == 0 {
-			return resp.None, errSyntax
-		}
-		i += n
+	if !s.options(c) {
+		return resp.None, errSyntax
 	}
 	if err := s.numbers(c); err != nil {
 		return resp.None, err
@@ -162,6 +158,18 @@ func setWith(c *WriteCall) (resp.Value, error) {
 		return old, err
 	}
 	return resp.OK(), err
+}
+
+// options reads the options of SET. It returns false for a syntax error.
+func (s *setCall) options(c *WriteCall) bool {
+	for i := 3; i < c.Len(); {
+		n := s.option(c, i)
+		if n == 0 {
+			return false
+		}
+		i += n
+	}
+	return true
 }
 
 // option reads the option at argument i and returns how many arguments it took; 0 is a syntax error.

@@ -14,6 +14,7 @@ const (
 	ChangeUsers = " USERS"     // serial [name line ...]: see keyspace.Tx.ChangeUsers. It replies with the new serial, or with 0 if the users have changed since
 	RunAs       = " AS"        // user command [arg ...]: runs a script with the rights of a user
 	RevokeAs    = " REVOKE-AS" // user id: LEASE REVOKE, if the user may write all keys of the lease
+	LeaseAs     = " LEASE-AS"  // user command [arg ...]: a command with Spec.Leases, if the user may write all keys of those leases
 )
 
 func userCommands() []Spec {
@@ -24,6 +25,9 @@ func userCommands() []Spec {
 			Arity: AtLeast(4), Keys: KeysCounted(4), Flags: Internal | Undoable, ACL: acl.Scripting, Needs: keyspace.SemanticsOfUsers, Write: runAs},
 		{Name: RevokeAs, Syntax: "user id", Summary: "Revoke a lease with the permissions of a user.", Since: "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of keys attached.",
 			Arity: Exactly(3), Flags: Internal | Undoable, Needs: keyspace.SemanticsOfWork, Write: revokeAs},
+		{Name: LeaseAs, Syntax: "user command [arg ...]", Summary: "Use leases with the permissions of a user.", Since: "redoubt", Group: "redoubt",
+			Complexity: "O(N) with N being the number of keys attached.",
+			Arity:      AtLeast(4), Flags: Internal | Undoable, Needs: keyspace.SemanticsOfRelease4, Write: leaseAs},
 	}
 }
 

@@ -9,9 +9,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/sm"
@@ -41,6 +42,7 @@ var rules = map[string]rule{
 	pb.Cluster_MemberPromote_FullMethodName:    {as: "raft|promote"},
 	pb.Maintenance_MoveLeader_FullMethodName:   {as: "raft|transfer"},
 	pb.Maintenance_HashKV_FullMethodName:       {as: "raft|hash"},
+	pb.Maintenance_Defragment_FullMethodName:   {as: "compact"},
 	pb.Maintenance_Hash_FullMethodName:         {refusal: errUseBackup},
 	pb.Maintenance_Snapshot_FullMethodName:     {refusal: errUseBackup},
 	pb.Maintenance_Downgrade_FullMethodName:    {refusal: errUseBackup},
@@ -98,22 +100,46 @@ func (s *Service) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(until, func() { cancel(context.Cause(until)) })()
-	return errorOfStore(handle(service, admitted{stream, ctx}))
+	c, _ := ctx.Value(callerKey{}).(*caller)
+	return errorOfStore(handle(service, admitted{stream, ctx, s, c}))
 }
 
-// admitted is a stream with the context that admit has made.
+// admitted is a stream with the context that admit has made. No message passes in either direction
+// once the caller's login has become invalid.
 type admitted struct {
 	grpc.ServerStream
-	ctx context.Context
+	ctx    context.Context
+	s      *Service
+	caller *caller // nil if the call needs no login
 }
 
 func (a admitted) Context() context.Context { return a.ctx }
 
+func (a admitted) RecvMsg(request any) error {
+	if err := a.ServerStream.RecvMsg(request); err != nil {
+		return err
+	}
+	return a.checkLogin()
+}
+
+func (a admitted) SendMsg(reply any) error {
+	if err := a.checkLogin(); err != nil {
+		return err
+	}
+	return a.ServerStream.SendMsg(reply)
+}
+
+func (a admitted) checkLogin() error {
+	if a.caller == nil {
+		return nil
+	}
+	return a.s.checkLogin(a.caller)
+}
+
 // admit refuses a call, or returns its context with the caller in it.
 func (s *Service) admit(ctx context.Context, method string) (context.Context, error) {
 	s.o.Answered()
-	p, _ := peer.FromContext(ctx)
-	from := p.Addr.(*remote)
+	from := remoteOf(ctx)
 	r, listed := rules[method]
 	switch unready := s.unready.Load(); {
 	case !from.local && s.o.Users.Default().NoPass && s.o.Conf.Bool("protected-mode"):
@@ -170,11 +196,16 @@ func (s *Service) headerNow() *pb.ResponseHeader {
 // Watch serves a stream of watches.
 func (a *api) Watch(stream pb.Watch_WatchServer) error {
 	c := callerOf(stream.Context())
-	return a.feed.Serve(stream, func(key, end []byte) (keyspace.KeySpan, func() error) {
+	err := a.feed.Serve(stream, func(key, end []byte) (keyspace.KeySpan, func() error) {
 		if len(key) == 0 {
 			key = []byte{0}
 		}
 		span := spanOf(key, end)
 		return span, func() error { return c.mayRead(span) }
 	})
+	if err == rpctypes.ErrGRPCInvalidAuthToken {
+		// On this code etcd's client logs in again and resumes its watches. On others it ends them.
+		return status.Error(codes.Unavailable, rpctypes.ErrorDesc(err))
+	}
+	return err
 }

@@ -57,6 +57,7 @@ func (c *caller) checkDelete(q *pb.DeleteRangeRequest) error {
 type reach struct {
 	puts    [][]byte
 	deletes []keyspace.KeySpan
+	leased  bool // a put names a lease
 
 	ranges, serializable int // how many Ranges there are, and how many of them may be stale
 }
@@ -64,6 +65,7 @@ type reach struct {
 func (r *reach) add(o reach) {
 	r.puts, r.deletes = append(r.puts, o.puts...), append(r.deletes, o.deletes...)
 	r.ranges, r.serializable = r.ranges+o.ranges, r.serializable+o.serializable
+	r.leased = r.leased || o.leased
 }
 
 // checkTxn allows opsMax compares, and as many operations in each branch. A nested Txn may have what the longest of these lists leaves.
@@ -101,6 +103,7 @@ func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all reach, err er
 			err = c.checkRange(op.RequestRange)
 		case *pb.RequestOp_RequestPut:
 			all.puts, err = append(all.puts, op.RequestPut.Key), c.checkPut(op.RequestPut)
+			all.leased = all.leased || op.RequestPut.Lease != 0
 		case *pb.RequestOp_RequestDeleteRange:
 			q := op.RequestDeleteRange
 			all.deletes, err = append(all.deletes, spanOf(q.Key, q.RangeEnd)), c.checkDelete(q)

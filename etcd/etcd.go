@@ -67,6 +67,11 @@ type Options struct {
 	Paused   func() bool        // reports whether CLIENT PAUSE is in force
 	Others   func() int64       // returns the number of Redis' clients, which count towards maxclients too
 	Answered func()             // counts a call
+
+	// CompactionMax returns how far history may be compacted without harm to its readers.
+	CompactionMax func(compacted uint64) uint64
+	// FreeDisk returns when this node has freed the disk space of all that is compacted.
+	FreeDisk func(context.Context) error
 }
 
 // Service serves the clients of one node. Any goroutine may use it.

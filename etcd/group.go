@@ -152,8 +152,29 @@ func (a *api) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse,
 	return reply, nil
 }
 
-// Defragment has nothing to do: the store gives space back by itself.
-func (a *api) Defragment(context.Context, *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
+// Defragment removes the history that Compact has hidden, on all members and for Redis' clients
+// too. It returns when this member has given the disk space back.
+func (a *api) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
+	if err := a.awaitCurrent(ctx); err != nil {
+		return nil, err
+	}
+	var floor, compacted uint64
+	err := a.locked(func(space *keyspace.Space) error {
+		floor, compacted = min(space.EtcdFloor(), space.Store.Revision()), space.Store.Compacted()
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if target := min(floor, a.o.CompactionMax(compacted)); target > compacted {
+		_, err := a.write(ctx, 0, words{}.say("COMPACT").number(int64(target)))
+		if err != nil && err != rpctypes.ErrGRPCCompacted { // somebody else may have compacted meanwhile
+			return nil, err
+		}
+	}
+	if err := a.o.FreeDisk(ctx); err != nil {
+		return nil, cmp.Or(context.Cause(ctx), own(codes.Unavailable, "disk space was not freed: "+err.Error()))
+	}
 	return &pb.DefragmentResponse{Header: a.headerNow()}, nil
 }
 

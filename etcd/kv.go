@@ -17,6 +17,9 @@ func (a *api) Range(ctx context.Context, q *pb.RangeRequest) (*pb.RangeResponse,
 
 func (a *api) RangeStream(q *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
 	send := func(part *pb.RangeResponse) error {
+		if err := callerOf(stream.Context()).checkRange(q); err != nil { // a slow client may outlast its rights
+			return err
+		}
 		if err := a.awaitDurable(); err != nil {
 			return err
 		}
@@ -44,7 +47,11 @@ func (a *api) Put(ctx context.Context, q *pb.PutRequest) (*pb.PutResponse, error
 	if err := callerOf(ctx).checkPut(q); err != nil {
 		return nil, err
 	}
-	got, err := a.write(ctx, 1, newTxn().say("THEN").put(q))
+	w := newTxn().say("THEN").put(q)
+	if q.Lease != 0 {
+		w = a.checkingLeases(ctx, w)
+	}
+	got, err := a.write(ctx, 1, w)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +87,11 @@ func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse,
 		})
 		return reply, err
 	}
-	got, err := a.write(ctx, len(all.puts), newTxn().txn(q))
+	w := newTxn().txn(q)
+	if all.leased {
+		w = a.checkingLeases(ctx, w)
+	}
+	got, err := a.write(ctx, len(all.puts), w)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +109,7 @@ func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse,
 	return reply, nil
 }
 
-// Compact hides the history from etcd's clients. Redis' clients keep it, until the directives history-max-* let it go.
+// Compact hides the history from etcd's clients. Redis' clients keep it, until Defragment or the directives history-max-* remove it.
 func (a *api) Compact(ctx context.Context, q *pb.CompactionRequest) (*pb.CompactionResponse, error) {
 	if _, err := a.write(ctx, 0, words{}.say(command.EtcdCompact).number(q.Revision)); err != nil {
 		return nil, err

@@ -27,6 +27,16 @@ func onLease(subcommand string, id int64) words {
 	return words{}.say("LEASE").say(subcommand).number(max(id, 0))
 }
 
+// checkingLeases returns a command that renews leases or attaches keys to them, such that apply
+// refuses it unless the caller may write all keys of those leases.
+func (s *Service) checkingLeases(ctx context.Context, w words) words {
+	user := callerOf(ctx).account
+	if user.Rights() == nil || s.o.Machine.Semantics() < uint64(keyspace.SemanticsOfRelease4) {
+		return w
+	}
+	return append(words{}.say(command.LeaseAs).say(user.Name), w...)
+}
+
 func (a *api) LeaseGrant(ctx context.Context, q *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	switch {
 	case q.TTL > keyspace.LeaseTTLMax/second:
@@ -96,7 +106,7 @@ func (a *api) renew(stream pb.Lease_LeaseKeepAliveServer) renewal {
 	if err != nil {
 		return renewal{err: err}
 	}
-	o, err := a.start(stream.Context(), 0, onLease("KEEPALIVE", q.ID))
+	o, err := a.start(stream.Context(), 0, a.checkingLeases(stream.Context(), onLease("KEEPALIVE", q.ID)))
 	return renewal{q.ID, o, err}
 }
 

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/peer"
 
 	"github.com/redoubt-db/redoubt/etcd/internal/gateway"
 	"github.com/redoubt-db/redoubt/members"
@@ -43,6 +45,7 @@ type port struct {
 	open      atomic.Int64 // connections
 
 	grpc           *grpc.Server
+	grpcInHTTP     *grpc.Server // see sharedHandler
 	http           *http.Server
 	toGRPC, toHTTP *handover
 }
@@ -62,28 +65,39 @@ func listen(s *Service) (*port, error) {
 
 func (p *port) serve() {
 	s := p.s
-	p.grpc = grpc.NewServer(
-		grpc.UnaryInterceptor(s.call), grpc.StreamInterceptor(s.stream),
-		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return errUnknownCall }),
-		grpc.MaxRecvMsgSize(s.requestMax+overheadBytes), grpc.MaxHeaderListSize(headerMax), grpc.MaxConcurrentStreams(streamsMax),
+	p.grpcInHTTP = s.newGRPC(grpc.StatsHandler(readAhead{}))
+	p.grpc = s.newGRPC(
+		grpc.MaxHeaderListSize(headerMax), grpc.MaxConcurrentStreams(streamsMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingsEvery, PermitWithoutStream: true}),
 		grpc.ConnectionTimeout(greetingMax), grpc.NumStreamWorkers(workers),
 		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(16*windowBytes),
 	)
-	s.register(p.grpc)
-	grpc_health_v1.RegisterHealthServer(p.grpc, health.NewServer())
 	json := gateway.New(gateway.Options{Call: s.call, Stream: s.stream, Health: s.health, Version: version, RequestMax: 2 * (s.requestMax + overheadBytes)})
 	s.register(json)
 	p.http = &http.Server{
-		Handler: json, ConnContext: gateway.ConnContext, ReadHeaderTimeout: greetingMax, IdleTimeout: idleMax, MaxHeaderBytes: headerMax,
+		Handler:   &sharedHandler{p.grpcInHTTP, json, int64(s.requestMax + overheadBytes + windowBytes)},
+		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: streamsMax},
+		ConnContext: withRemote, ReadHeaderTimeout: greetingMax, IdleTimeout: idleMax, MaxHeaderBytes: headerMax,
 		ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 	}
+	p.http.Protocols.SetHTTP1(true)
+	p.http.Protocols.SetUnencryptedHTTP2(true) // greet does the TLS
 	p.toGRPC, p.toHTTP = newHandover(p.listeners[0].Addr()), newHandover(p.listeners[0].Addr())
 	go p.grpc.Serve(p.toGRPC) // a handover fails only when it is closed
 	go p.http.Serve(p.toHTTP)
 	for _, l := range p.listeners {
 		s.ended.Go(func() { p.accept(l) })
 	}
+}
+
+func (s *Service) newGRPC(options ...grpc.ServerOption) *grpc.Server {
+	server := grpc.NewServer(append(options,
+		grpc.UnaryInterceptor(s.call), grpc.StreamInterceptor(s.stream), grpc.MaxRecvMsgSize(s.requestMax+overheadBytes),
+		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return errUnknownCall }),
+	)...)
+	s.register(server)
+	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
+	return server
 }
 
 func (p *port) accept(l net.Listener) {
@@ -107,14 +121,20 @@ func (p *port) accept(l net.Listener) {
 	}
 }
 
-// greet finds out the protocol of a connection. gRPC is HTTP/2, which begins with PRI.
+// greet finds out the protocol of a connection. gRPC is HTTP/2, which begins with PRI. A client
+// that also offers HTTP/1.1 may send JSON as well, so the HTTP server gets its connection.
 func (p *port) greet(plain net.Conn) {
 	ip := plain.RemoteAddr().(*net.TCPAddr).IP
 	c := &conn{Conn: plain, from: &remote{plain.RemoteAddr(), ip.String(), ip.IsLoopback()}, first: make([]byte, 3)}
 	c.closed = sync.OnceFunc(func() { p.open.Add(-1) })
+	offersHTTP1 := false
 	if p.s.o.TLS != nil {
 		config := p.s.o.TLS().Clone()
-		config.NextProtos = []string{"http/1.1", "h2"} // a client that offers both is no client of gRPC
+		config.NextProtos = []string{"h2", "http/1.1"}
+		config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
+			return nil, nil
+		}
 		c.Conn = tls.Server(plain, config)
 	}
 	c.SetDeadline(time.Now().Add(greetingMax))
@@ -124,7 +144,7 @@ func (p *port) greet(plain net.Conn) {
 		return
 	}
 	c.SetDeadline(time.Time{})
-	if string(c.first) == "PRI" {
+	if string(c.first) == "PRI" && !offersHTTP1 {
 		p.toGRPC.give(c)
 	} else {
 		p.toHTTP.give(c)
@@ -150,6 +170,7 @@ func (p *port) close() {
 	if p.http.Shutdown(ctx) != nil {
 		p.http.Close()
 	}
+	p.grpcInHTTP.Stop()
 	select {
 	case <-drained:
 	case <-ctx.Done():
@@ -161,6 +182,21 @@ type remote struct {
 	net.Addr
 	host  string
 	local bool
+}
+
+type remoteKey struct{}
+
+// withRemote notes the client's address for the requests of an HTTP connection.
+func withRemote(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, remoteKey{}, c.RemoteAddr())
+}
+
+func remoteOf(ctx context.Context) *remote {
+	if from, ok := ctx.Value(remoteKey{}).(*remote); ok {
+		return from
+	}
+	p, _ := peer.FromContext(ctx)
+	return p.Addr.(*remote)
 }
 
 // conn is a connection whose first bytes were read already.

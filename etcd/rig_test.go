@@ -103,8 +103,11 @@ type watcher struct {
 }
 
 func (n *node) watch(from, to string, rev int64) *watcher {
+	return n.watchWith(&pb.WatchCreateRequest{Key: []byte(from), RangeEnd: []byte(to), StartRevision: rev, PrevKv: true})
+}
+
+func (n *node) watchWith(create *pb.WatchCreateRequest) *watcher {
 	w := &watcher{Watch_WatchClient: must(pb.NewWatchClient(n.conn).Watch(n.ctx))}
-	create := &pb.WatchCreateRequest{Key: []byte(from), RangeEnd: []byte(to), StartRevision: rev, PrevKv: true}
 	must(0, w.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}))
 	if r := must(w.Recv()); r.Canceled {
 		w.lines = []string{r.CancelReason}

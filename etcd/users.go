@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"strings"
+	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -28,6 +29,9 @@ type caller struct {
 	commands *acl.Commands
 	db       uint32
 	name     string // is recorded with the changes
+	token    string // empty if the client has not logged in
+
+	verified atomic.Pointer[acl.User] // the version of the user for which checkLogin last succeeded
 }
 
 type callerKey struct{}
@@ -46,9 +50,9 @@ func (s *Service) identify(ctx context.Context, from *remote) (*caller, error) {
 		}
 		return c, nil
 	}
-	token := strings.TrimPrefix(tokens[0], "Bearer ")
-	if c.account = s.accountOf(token); c.account == nil && s.awaitCurrent(ctx) == nil {
-		c.account = s.accountOf(token) // the node that gave it may have been ahead of this one
+	c.token = strings.TrimPrefix(tokens[0], "Bearer ")
+	if c.account = s.accountOf(c.token); c.account == nil && s.awaitCurrent(ctx) == nil {
+		c.account = s.accountOf(c.token) // the node that gave it may have been ahead of this one
 	}
 	if c.account == nil {
 		return nil, rpctypes.ErrGRPCInvalidAuthToken
@@ -57,6 +61,22 @@ func (s *Service) identify(ctx context.Context, from *remote) (*caller, error) {
 		c.name = keyspace.ClientName(c.account.Name)
 	}
 	return c, nil
+}
+
+// checkLogin returns an error if identify would not accept the caller any more. Streams call it for
+// each message, so it computes a signature only after the user has changed.
+func (s *Service) checkLogin(c *caller) error {
+	user := c.account.User()
+	switch {
+	case user != nil && user == c.verified.Load():
+		return nil
+	case c.token == "" && (user == nil || !user.Open()):
+		return rpctypes.ErrGRPCUserEmpty
+	case c.token != "" && s.accountOf(c.token) != c.account:
+		return rpctypes.ErrGRPCInvalidAuthToken
+	}
+	c.verified.Store(user)
+	return nil
 }
 
 // accountOf returns the account of a valid token, or nil.

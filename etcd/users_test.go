@@ -13,15 +13,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 func TestUsers(t *testing.T) {
-	const denied, invalid = "etcdserver: permission denied", "etcdserver: invalid auth token"
-	text := func(_ any, err error) string { return status.Convert(err).Message() }
 	n := start(t)
 	redis := talk.Dial(t, n.redis)
 	n.Want("CONFIG SET requirepass main", "OK")
@@ -31,10 +28,10 @@ func TestUsers(t *testing.T) {
 	n.is(n.put("app/a", "1"), "etcdserver: user name is empty")
 
 	auth, leases := pb.NewAuthClient(n.conn), pb.NewLeaseClient(n.conn)
-	n.is(text(auth.Authenticate(n.ctx, &pb.AuthenticateRequest{Name: "app", Password: "main"})), "etcdserver: authentication failed, invalid user ID or password")
+	n.is(message(auth.Authenticate(n.ctx, &pb.AuthenticateRequest{Name: "app", Password: "main"})), "etcdserver: authentication failed, invalid user ID or password")
 	token := must(auth.Authenticate(n.ctx, &pb.AuthenticateRequest{Name: "app", Password: "secret"})).Token
 	n.ctx = metadata.NewOutgoingContext(n.ctx, metadata.Pairs("token", "ZGVmYXVsdA"+token[strings.Index(token, "."):]))
-	n.is(n.put("app/a", "1"), invalid)
+	n.is(n.put("app/a", "1"), invalidToken)
 	n.ctx = metadata.NewOutgoingContext(n.ctx, metadata.Pairs("token", token))
 
 	w := n.watch("app/", "app0", 0)
@@ -45,16 +42,16 @@ func TestUsers(t *testing.T) {
 	hidden := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("other")}}}}}
 	for i, got := range []string{
 		n.put("shared/a", "1"), n.list("drop/a", "", 0), n.list("app/", "app0\x00", 0), n.list("app", "app0", 0), n.list("app/", "\x00", 0),
-		text(n.Put(n.ctx, &pb.PutRequest{Key: []byte("drop/a"), PrevKv: true})),
-		text(n.DeleteRange(n.ctx, &pb.DeleteRangeRequest{Key: []byte("shared/"), RangeEnd: []byte("shared0")})),
-		text(n.Txn(n.ctx, &pb.TxnRequest{Failure: []*pb.RequestOp{hidden}})),
-		text(n.Compact(n.ctx, &pb.CompactionRequest{Revision: 1})),
-		text(leases.LeaseRevoke(n.ctx, &pb.LeaseRevokeRequest{ID: 7})),
-		text(leases.LeaseTimeToLive(n.ctx, &pb.LeaseTimeToLiveRequest{ID: 7, Keys: true})),
-		text(pb.NewClusterClient(n.conn).MemberRemove(n.ctx, &pb.MemberRemoveRequest{ID: 1})),
+		message(n.Put(n.ctx, &pb.PutRequest{Key: []byte("drop/a"), PrevKv: true})),
+		message(n.DeleteRange(n.ctx, &pb.DeleteRangeRequest{Key: []byte("shared/"), RangeEnd: []byte("shared0")})),
+		message(n.Txn(n.ctx, &pb.TxnRequest{Failure: []*pb.RequestOp{hidden}})),
+		message(n.Compact(n.ctx, &pb.CompactionRequest{Revision: 1})),
+		message(leases.LeaseRevoke(n.ctx, &pb.LeaseRevokeRequest{ID: 7})),
+		message(leases.LeaseTimeToLive(n.ctx, &pb.LeaseTimeToLiveRequest{ID: 7, Keys: true})),
+		message(pb.NewClusterClient(n.conn).MemberRemove(n.ctx, &pb.MemberRemoveRequest{ID: 1})),
 		n.watch("other", "", 0).next(),
 	} {
-		if !strings.HasSuffix(got, denied) {
+		if !strings.HasSuffix(got, permissionDenied) {
 			t.Errorf("call %d: %q", i, got)
 		}
 	}
@@ -67,15 +64,15 @@ func TestUsers(t *testing.T) {
 	}
 
 	n.Want("ACL SETUSER app db=1", "OK")
-	n.is(n.put("drop/a", "2"), denied)
+	n.is(n.put("drop/a", "2"), permissionDenied)
 	n.Want("ACL SETUSER app db=0", "OK")
 	n.is(n.put("drop/a", "2"), "")
 
 	n.Say("ACL SETUSER app resetkeys")
 	n.Say("SET app/a 2")
-	n.is(w.next(), "rpc error: code = PermissionDenied desc = "+denied)
+	n.is(w.next(), "rpc error: code = PermissionDenied desc = "+permissionDenied)
 	n.Say("ACL SETUSER app allkeys resetpass >new")
-	n.is(n.put("app/a", "1"), invalid)
+	n.is(n.put("app/a", "1"), invalidToken)
 }
 
 func TestTLS(t *testing.T) {

@@ -37,7 +37,7 @@ func TestCommandsOfRedisAsEvents(t *testing.T) {
 		{`SET "" hidden`},
 		{"COPY h other DB 1"},
 		{"SWAPDB 1 2"},
-		{"MSET b 1 b 2", "PUT b=1 18/18/1", "PUT b=2 18/18/2 was b=1 18/18/1"},
+		{"MSET b 1 b 2", "PUT b=2 18/18/2"},
 		{"FLUSHDB", "compacted 20"},
 	} {
 		n.Say(step[0])

@@ -109,6 +109,24 @@ func (tx *Tx) Detach(key []byte) bool {
 // LeaseKeys returns the names of the keys of a lease, in no order that is the same on all members. They are valid until the next change.
 func (tx *Tx) LeaseKeys(id uint64) []LeaseKey { return tx.space.attached(id) }
 
+// LiveLeaseKeys is LeaseKeys with the numbers of their databases, and without the keys of
+// databases that were flushed.
+func (tx *Tx) LiveLeaseKeys(id uint64) []LeaseKey {
+	numbers := map[mvcc.Keyspace]uint32{}
+	for _, b := range tx.mv.View().Databases() {
+		numbers[b.Keyspace] = b.Database
+	}
+	keys := tx.space.attached(id)
+	live := keys[:0]
+	for _, k := range keys {
+		if db, bound := numbers[k.keyspace]; bound {
+			k.DB = db
+			live = append(live, k)
+		}
+	}
+	return live
+}
+
 // HasLease reports whether the lease exists.
 func (tx *Tx) HasLease(id uint64) bool {
 	if tx.space.fork != nil {

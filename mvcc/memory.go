@@ -83,6 +83,12 @@ func (x *index) directoryBytes() (n int64) {
 // DiskUsed returns the size of Pebble's files in bytes.
 func (s *Store) DiskUsed() uint64 { return s.db.Metrics().DiskSpaceUsage() }
 
+// DiskObsolete returns the part of DiskUsed that is in files which were replaced and not deleted yet.
+func (s *Store) DiskObsolete() uint64 {
+	tables := s.db.Metrics().Table.Local
+	return tables.ObsoleteSize + tables.ZombieSize
+}
+
 // IndexMemory is the part of MemoryUsed that is cheap to compute: all but the engine. It needs RLock.
 func (s *Store) IndexMemory() int64 {
 	return s.cells.Stats().Mapped + s.values.Stats().Mapped + s.pastSlab.Stats().Mapped +

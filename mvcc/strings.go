@@ -80,10 +80,15 @@ func (v View) seesString(c *cell) bool {
 // Put returns the version that a ChangePut has made. View.Load returns its whole value, even if the change wrote only a part.
 func (l *Logged) Put() Item { return l.now.keyVersion(l.Rev) }
 
-// Superseded returns the version that a change of a key has ended. l.Had must be set. The error is ErrCompacted if that version is gone.
-func (c *ChangeReader) Superseded(l *Logged) (Item, error) {
-	r, err := c.Store.readRecord(l.old)
-	return r.keyVersion(l.old), gone(err)
+// Superseded returns the revision of the version that a change of a key has ended, or zero if the
+// key did not exist.
+func (l *Logged) Superseded() Revision { return l.old }
+
+// VersionAt returns the version of a key that was written at a revision. The error is ErrCompacted
+// if that version is gone. The caller holds no lock of the store.
+func (s *Store) VersionAt(rev Revision) (Item, error) {
+	r, err := s.readRecord(rev)
+	return r.keyVersion(rev), gone(err)
 }
 
 func (r *record) keyVersion(rev Revision) Item {

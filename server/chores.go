@@ -37,8 +37,9 @@ const (
 type chores struct {
 	srv      *Server
 	ended    chan struct{}
-	more     chan struct{} // asks for a turn now, since the last step may have left more to do
-	rounds   chan struct{} // asks for a round of housekeeping now
+	more     chan struct{}   // asks for a turn now, since the last step may have left more to do
+	rounds   chan struct{}   // asks for a round of housekeeping now
+	defrags  chan chan error // requests of freeDiskNow, each with room for its result
 	done     sync.WaitGroup
 	tookTerm atomic.Uint64 // the last term in which this node led and Group.TakeOver was done
 	taking   atomic.Bool   // Group.TakeOver is running on another goroutine
@@ -61,6 +62,8 @@ type revisionAt struct {
 func startChores(srv *Server) *chores {
 	c := &chores{srv: srv, ended: make(chan struct{}), more: make(chan struct{}, 1), rounds: make(chan struct{})}
 	c.expireOn.Store(true)
+	c.defrags = make(chan chan error)
+	c.done.Go(c.serveDefrags)
 	c.done.Add(3)
 	go c.run(choreTick, c.more, c.turn)
 	go c.run(housekeepingEvery, c.rounds, c.housekeeping)

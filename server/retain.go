@@ -53,8 +53,13 @@ func (c *chores) retain() {
 	target := max(store.RevisionBefore(int(srv.changesKept())), least)
 	least = max(least, store.RevisionBefore(srv.changesFollowed()))
 	most := store.RevisionBefore(exportHoldsMax * int(min(srv.changesKept(), math.MaxInt/exportHoldsMax)))
+	servesEtcd := len(srv.machine.Space().EtcdURLs()) > 0
 	srv.machine.RUnlock()
-	target = max(target, c.aged(current))
+	aged := c.aged(current)
+	if servesEtcd && aged > 0 {
+		aged-- // etcd's clients watch from the revision that they read, and its events need the versions before it
+	}
+	target = max(target, aged)
 	if held := srv.exports.held(); held != 0 {
 		target = max(min(target, held), most)
 	}

@@ -116,7 +116,7 @@ func (s *summary) command() {
 	if s.d.bad {
 		return
 	}
-	if string(args[0]) == command.RunAs && len(args) > 2 {
+	if name := string(args[0]); (name == command.RunAs || name == command.LeaseAs) && len(args) > 2 {
 		args = args[2:]
 	}
 	spec := s.table.Lookup(args[0])

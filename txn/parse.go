@@ -212,3 +212,16 @@ func (t *Txn) Uses(dst []acl.Use) []acl.Use {
 	}
 	return dst
 }
+
+// Leases appends the leases that the steps of any branch attach keys to.
+func (t *Txn) Leases(dst []uint64) []uint64 {
+	for _, s := range slices.Concat(t.then, t.otherwise) {
+		switch {
+		case s.kind == nested:
+			dst = s.txn.Leases(dst)
+		case s.kind == set && s.number != 0:
+			dst = append(dst, uint64(s.number))
+		}
+	}
+	return dst
+}

@@ -146,6 +146,7 @@ func TestRandomRequests(t *testing.T) {
 			c.Watch(ctx, "a/", clientv3.WithPrefix(), clientv3.WithFilterDelete()),
 			c.Watch(ctx, "a/1"),
 		}
+		twice := map[change]bool{}
 		for range *requests {
 			var request proto.Message
 			var reply headed
@@ -169,7 +170,12 @@ func TestRandomRequests(t *testing.T) {
 				reply, err = kv.Compact(ctx, &pb.CompactionRequest{Revision: max(d.recent(), 1)})
 			default:
 				request = d.txn(0)
-				reply, err = kv.Txn(ctx, request.(*pb.TxnRequest))
+				var done *pb.TxnResponse
+				done, err = kv.Txn(ctx, request.(*pb.TxnRequest))
+				reply = done
+				for _, key := range putAndDeleted(request.(*pb.TxnRequest), done) {
+					twice[change{done.Header.Revision, key}] = true
+				}
 			}
 			anonymous(reply)
 			d.rev = max(d.rev, reply.GetHeader().GetRevision())
@@ -177,13 +183,50 @@ func TestRandomRequests(t *testing.T) {
 		}
 		last := must(c.Put(ctx, "a/1", "last")).Header.Revision
 		for _, w := range watches {
-			follow(t, w, last, note)
+			follow(t, w, last, twice, note)
 		}
 	})
 }
 
-// follow notes the events of a watch up to a revision.
-func follow(t *testing.T, w clientv3.WatchChan, last int64, note func(...any)) {
+// change names a key in a revision.
+type change struct {
+	rev int64
+	key string
+}
+
+// putAndDeleted returns the keys that a Txn has put, and that one of its deletions covers. etcd
+// refuses most such Txns. For the rest it may send two events of a key, where this server sends one.
+func putAndDeleted(q *pb.TxnRequest, reply *pb.TxnResponse) (keys []string) {
+	ops := executed(q, reply)
+	for _, put := range ops {
+		for _, op := range ops {
+			p, d := put.GetRequestPut(), op.GetRequestDeleteRange()
+			if p == nil || d == nil {
+				continue
+			}
+			key, from, to := string(p.Key), string(d.Key), string(d.RangeEnd)
+			if to == "" && key == from || to != "" && key >= from && (to == "\x00" || key < to) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
+}
+
+// executed returns the operations of the branches that a Txn and its nested Txns have taken.
+func executed(q *pb.TxnRequest, reply *pb.TxnResponse) (ops []*pb.RequestOp) {
+	branch := q.GetFailure()
+	if reply.GetSucceeded() {
+		branch = q.GetSuccess()
+	}
+	for i, done := range reply.GetResponses() {
+		ops = append(append(ops, branch[i]), executed(branch[i].GetRequestTxn(), done.GetResponseTxn())...)
+	}
+	return ops
+}
+
+// follow notes the events of a watch up to a revision, except for the skipped ones.
+func follow(t *testing.T, w clientv3.WatchChan, last int64, skipped map[change]bool, note func(...any)) {
 	for at, late := int64(0), within(t).Done(); at < last; {
 		select {
 		case r, open := <-w:
@@ -191,8 +234,9 @@ func follow(t *testing.T, w clientv3.WatchChan, last int64, note func(...any)) {
 				t.Fatalf("the watch has ended at %d of %d: %v", at, last, r.Err())
 			}
 			for _, e := range r.Events {
-				at = e.Kv.ModRevision
-				note(e.Type, e.Kv, e.PrevKv)
+				if at = e.Kv.ModRevision; !skipped[change{at, string(e.Kv.Key)}] {
+					note(e.Type, e.Kv, e.PrevKv)
+				}
 			}
 		case <-late:
 			t.Fatalf("the watch stays at %d of %d", at, last)

@@ -51,7 +51,9 @@ func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, mo
 func (x *exchange) beginStream() error {
 	x.streams, x.duplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.most
 	if x.duplex {
-		x.w.Header().Set("Connection", "close")
+		if x.r.ProtoMajor == 1 { // in HTTP/2 other requests share the connection
+			x.w.Header().Set("Connection", "close")
+		}
 		return http.NewResponseController(x.w).EnableFullDuplex()
 	}
 	all, err := io.ReadAll(x.r.Body)

@@ -1,11 +1,10 @@
-// Package gateway serves etcd's gRPC services as JSON over HTTP/1.1, at etcd's paths. It calls the same handlers, and starts no goroutine.
+// Package gateway serves etcd's gRPC services as JSON over HTTP, at etcd's paths. It calls the same handlers, and starts no goroutine.
 package gateway
 
 import (
 	"context"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 
@@ -13,7 +12,6 @@ import (
 	"google.golang.org/genproto/googleapis/api/annotations"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -58,11 +56,6 @@ func New(o Options) *Gateway {
 		io.WriteString(w, "ok\n")
 	})
 	return g
-}
-
-// ConnContext is for http.Server. It tells handlers the client's address as gRPC does.
-func ConnContext(ctx context.Context, c net.Conn) context.Context {
-	return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr()})
 }
 
 // RegisterService serves each call of a service at the paths that its definition names.

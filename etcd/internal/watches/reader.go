@@ -14,7 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file turns changes into events.
+// This file reads revisions from the store.
 
 // A read ends with the revision in which it reaches one of these.
 const (
@@ -56,9 +56,9 @@ type part struct {
 
 // reader is for one goroutine at a time.
 type reader struct {
-	o       *Options
-	changes mvcc.ChangeReader
-	found   []*watch
+	o        *Options
+	changes  mvcc.ChangeReader
+	revision revisionChanges // those of the revision after part.to
 
 	part        part
 	places      map[*watch]int // in part.deliveries
@@ -85,60 +85,52 @@ func (r *reader) read(after uint64, watches *index) part {
 	return p
 }
 
-func (r *reader) readStore(store *mvcc.Store, watches *index) error {
-	r.changes.Store, r.changes.Keys = store, true
-	to, err := r.changes.Read(mvcc.Revision{Main: r.part.to, Sub: math.MaxUint32}, partChanges, partBytes, func(l *mvcc.Logged) error {
-		if before := l.Rev.Main - 1; before > r.part.to {
-			if r.part.to = before; r.bytes >= partBytes || r.sent >= partSent {
-				return errStop
-			}
-		}
-		return r.add(l, watches)
-	})
+func (r *reader) readStore(store *mvcc.Store, watches *index) (err error) {
+	if next := r.part.to + 1; next == store.Compacted() {
+		err = r.readCompacted(store, watches, next)
+	} else {
+		err = r.readChanges(store, watches)
+	}
 	switch {
-	case err == nil:
-		r.part.to = to
 	case errors.Is(err, mvcc.ErrCompacted):
-		r.part.resumes = max(store.Compacted(), r.part.to+1) + 1
+		if next, compacted := r.part.to+1, store.Compacted(); compacted != next { // otherwise the next read goes on there
+			r.part.resumes = max(compacted, next+1)
+		}
 	case !errors.Is(err, errStop) && !errors.Is(err, mvcc.ErrFuture):
 		return err
 	}
 	return nil
 }
 
-// add gives the event of a change to the watches on its key.
-func (r *reader) add(l *mvcc.Logged, watches *index) error {
+func (r *reader) readChanges(store *mvcc.Store, watches *index) error {
+	defer r.revision.reset()
+	r.changes.Store, r.changes.Keys = store, true
 	db := r.o.Database
-	if l.Kind == mvcc.ChangeBind && (l.Database == db || !l.Dropped && l.FromDatabase == db) {
-		r.part.resumes = l.Rev.Main + 1 // FLUSHDB and SWAPDB name no keys
-		return errStop
-	}
-	if l.Database != db || l.Kind != mvcc.ChangePut && l.Kind != mvcc.ChangeDelete {
-		return nil
-	}
-	if r.found = watches.find(r.found[:0], l.Key, l.Rev.Main); len(r.found) == 0 {
-		return nil
-	}
-	defer clear(r.found)
-	full, err := r.event(l, slices.ContainsFunc(r.found, func(w *watch) bool { return w.prev }))
-	if full == nil || err != nil {
-		return err
-	}
-	plain := full
-	if full.PrevKv != nil {
-		plain = &mvccpb.Event{Type: full.Type, Kv: full.Kv}
-	}
-	r.bytes, r.sent = r.bytes+sizeOf(full), r.sent+len(r.found)
-	for _, w := range r.found {
-		switch {
-		case full.Type == mvccpb.Event_PUT && w.noPut, full.Type == mvccpb.Event_DELETE && w.noDelete:
-		case w.prev && l.Rev.Main > w.floor:
-			r.give(w, full)
-		default:
-			r.give(w, plain)
+	to, err := r.changes.Read(mvcc.Revision{Main: r.part.to, Sub: math.MaxUint32}, partChanges, partBytes, func(l *mvcc.Logged) error {
+		if before := l.Rev.Main - 1; before > r.part.to {
+			if err := r.finish(store, r.part.to+1); err != nil {
+				return err
+			}
+			if r.part.to = before; r.bytes >= partBytes || r.sent >= partSent {
+				return errStop
+			}
 		}
+		switch {
+		case l.Kind == mvcc.ChangeBind && (l.Database == db || !l.Dropped && l.FromDatabase == db):
+			r.part.resumes = l.Rev.Main + 1 // FLUSHDB and SWAPDB name no keys
+			return errStop
+		case l.Database == db && (l.Kind == mvcc.ChangePut || l.Kind == mvcc.ChangeDelete):
+			r.revision.add(l, watches)
+		}
+		return nil
+	})
+	if err == nil {
+		err = r.finish(store, r.part.to+1)
 	}
-	return nil
+	if err == nil {
+		r.part.to = to
+	}
+	return err
 }
 
 func (r *reader) give(w *watch, e *mvccpb.Event) {
@@ -153,32 +145,4 @@ func (r *reader) give(w *watch, e *mvccpb.Event) {
 
 func sizeOf(e *mvccpb.Event) int {
 	return eventBytes + len(e.Kv.Key) + len(e.Kv.Value) + len(e.PrevKv.GetKey()) + len(e.PrevKv.GetValue())
-}
-
-// event returns a PUT if the key is a string after the change, a DELETE if it was one before, and otherwise nil.
-func (r *reader) event(l *mvcc.Logged, prev bool) (e *mvccpb.Event, err error) {
-	puts := l.Kind == mvcc.ChangePut && l.Attr.Type == mvcc.String
-	var old mvcc.Item
-	if l.Had && (prev || !puts) {
-		if old, err = r.changes.Superseded(l); err != nil {
-			return nil, err
-		}
-	}
-	switch {
-	case puts:
-		e = &mvccpb.Event{Type: mvccpb.Event_PUT}
-		e.Kv, err = r.load(l.Put())
-	case old.Type == mvcc.String:
-		e = &mvccpb.Event{Type: mvccpb.Event_DELETE, Kv: &mvccpb.KeyValue{Key: old.Key, ModRevision: int64(l.Rev.Main)}}
-	}
-	if err == nil && prev && old.Type == mvcc.String {
-		e.PrevKv, err = r.load(old)
-	}
-	return e, err
-}
-
-func (r *reader) load(it mvcc.Item) (kv *mvccpb.KeyValue, err error) {
-	kv, it.Value = KeyValue(&it), bytes.Clone(it.Value)
-	kv.Value, err = r.changes.Store.View().Load(it)
-	return kv, err
 }

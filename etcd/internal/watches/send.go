@@ -156,7 +156,7 @@ func (s *stream) deliver(d delivery) error {
 	return nil
 }
 
-// flush sends all that is queued. It returns a revision, and the watches that now have exactly the events up to it. A client that is told
+// flush sends all that is queued, and ends forbidden watches. It returns a revision, and the watches that now have exactly the events up to it. A client that is told
 // such a revision goes on behind it when it connects again.
 func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	s.f.mu.Lock()
@@ -172,7 +172,10 @@ func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	if err := s.f.o.Durable(); err != nil {
 		return 0, nil, err
 	}
-	return rev, current, s.send(queue)
+	if err := s.send(queue); err != nil {
+		return 0, nil, err
+	}
+	return rev, current, s.cancelForbidden(rev, current)
 }
 
 // answerProgress tells one revision for all watches. If one of them begins in the future there is none, and the request is dropped, as in etcd.
@@ -192,6 +195,18 @@ func (s *stream) answerProgress() error {
 		return nil
 	}
 	return s.client.Send(&pb.WatchResponse{Header: s.f.o.Header(rev), WatchId: noWatch})
+}
+
+// cancelForbidden ends the watches whose keys the user may no longer read.
+func (s *stream) cancelForbidden(rev uint64, list []*watch) error {
+	for _, w := range list {
+		if refusal := w.allowed(); refusal != nil && !w.ended {
+			if err := s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(rev), CancelReason: refusal.Error()}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // notify tells the revision to the watches that have asked for that, and had no event since the last time.

@@ -1,0 +1,122 @@
+package command
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/txn"
+)
+
+// As in etcd, a user may renew a lease or attach a key to it only if it may write all keys that the
+// lease has. Otherwise it could keep another user's lock alive, or attach a key that stops the
+// owner from revoking. Only apply knows those keys, so such a command is proposed inside LeaseAs.
+
+// leaseAs is LeaseAs.
+func leaseAs(c *WriteCall) (resp.Value, error) {
+	whole, inner, table := c.args, c.args[2:], c.Scripting.Table
+	spec, name := table.Lookup(inner[0]), ""
+	if spec != nil && len(spec.Sub) > 0 {
+		name, spec = fullName("", spec), spec.Lookup(inner[1])
+	}
+	switch {
+	case spec == nil || spec.Leases == nil || !spec.Arity.Allows(len(inner)):
+		return resp.None, errSyntax
+	case c.Tx.Slots() != nil: // the group has become a shard since, and LeaseAs declares no keys
+		return resp.None, ErrMoving
+	}
+	if rights := c.Scripting.rights(c.Tx.UserLine(string(whole[1]))); rights != nil {
+		for _, id := range spec.Leases(inner) {
+			if key, found := forbiddenKey(c.Tx, table, rights, fullName(name, spec), id); found {
+				c.Denials = append(c.Denials, Denial{Missing: acl.KeyPermission, Object: key})
+				return resp.None, ErrKeyDenied
+			}
+		}
+	}
+	c.args = inner
+	defer func() { c.args = whole }()
+	return spec.Write(c)
+}
+
+// refuseLeases is the same check for a command of a script. Each lease is checked once in a run,
+// since the script can add or remove only keys that its user may write.
+func (j *judged) refuseLeases(spec *Spec, argv [][]byte) error {
+	if spec.Leases == nil || j.Tx == nil || !j.Tx.Since(keyspace.SemanticsOfRelease4) {
+		return nil
+	}
+	for _, id := range spec.Leases(argv) {
+		allowed, checked := j.leases[id]
+		if !checked && j.Tx.HasLease(id) {
+			key, found := forbiddenKey(j.Tx, j.Table, j.by.Rights, j.nameOf(spec, argv), id)
+			if found && len(j.by.Denials) < denialsMax {
+				j.by.Denials = append(j.by.Denials, Denial{acl.KeyPermission, key, true})
+			}
+			if j.leases == nil {
+				j.leases = map[uint64]bool{}
+			}
+			allowed, checked, j.leases[id] = !found, true, !found
+		}
+		if checked && !allowed {
+			return errUserKey
+		}
+	}
+	return nil
+}
+
+// forbiddenKey finds a key of a lease that rights allow neither the named command nor SET to write.
+// Which key it returns differs between members; whether there is one does not.
+func forbiddenKey(tx *keyspace.Tx, t *Table, rights *acl.Rights, name string, lease uint64) (key string, found bool) {
+	named, _ := t.ACL().ID(name)
+	set, _ := t.ACL().ID("set")
+	argv := make([][]byte, 4) // the key is the third argument, so that no rule about a first argument sees it
+	all, one := []acl.Use{{At: 2, For: acl.WriteKey | acl.Span}}, []acl.Use{{At: 2, For: acl.WriteKey}}
+	if rights.Judge(named, argv, all).Missing == acl.Nothing {
+		return "", false
+	}
+	for _, k := range tx.LiveLeaseKeys(lease) {
+		argv[2] = k.Key
+		if rights.JudgeIn(k.DB, named, argv, one).Missing != acl.Nothing && rights.JudgeIn(k.DB, set, argv, one).Missing != acl.Nothing {
+			return string(k.Key), true
+		}
+	}
+	return "", false
+}
+
+// leaseNamed is Spec.Leases of a subcommand of LEASE.
+func leaseNamed(argv [][]byte) []uint64 {
+	if id, err := args(argv).leaseID(2); err == nil {
+		return []uint64{id}
+	}
+	return nil
+}
+
+// leaseOfSet is Spec.Leases of SET.
+func leaseOfSet(argv [][]byte) []uint64 {
+	if !slices.ContainsFunc(argv[3:], func(arg []byte) bool { return equalFold(arg, "LEASE") }) {
+		return nil
+	}
+	var s setCall
+	c := &WriteCall{}
+	c.args = argv
+	if !s.options(c) || s.lease == 0 {
+		return nil
+	}
+	if id, err := c.Unsigned(s.lease); err == nil {
+		return []uint64{id}
+	}
+	return nil
+}
+
+// leasesOfTxn returns Spec.Leases of TXN in a dialect.
+func leasesOfTxn(d txn.Dialect) func(argv [][]byte) []uint64 {
+	return func(argv [][]byte) []uint64 {
+		t, err := txn.Parse(argv, d)
+		if err != nil {
+			return nil
+		}
+		ids := t.Leases(nil)
+		slices.Sort(ids)
+		return slices.Compact(ids)
+	}
+}

@@ -1,0 +1,198 @@
+package watches
+
+import (
+	"bytes"
+	"slices"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// This file turns the changes of one revision into events.
+//
+// In etcd a revision has at most one event for a key, and clients rely on that: make-mirror repeats
+// a revision as one Txn, which must not name a key twice. Redis' clients can change a key several
+// times in a revision. So the event compares the key before the revision with the key after it:
+//
+//	SET k 1, EXPIRE k 9     one PUT
+//	DEL k, SET k 2          one PUT that creates k, with the deleted version as prev_kv
+//	SET new 1, DEL new      nothing
+
+// keysKeptMax is how many keys of a revision a reader keeps memory for.
+const keysKeptMax = 64
+
+// keyChange is the net effect of a revision on a watched key.
+type keyChange struct {
+	key     []byte
+	watches []*watch
+	before  mvcc.Revision // of the version that the revision superseded; zero if there was none
+	after   mvcc.Item     // the version that it left; its Type is not String if it left no string
+	order   int           // of the key's last change in the revision
+}
+
+// revisionChanges collects the changes of one revision.
+type revisionChanges struct {
+	list    []keyChange
+	byKey   map[string]int // indexes into list
+	changes int
+}
+
+// add notes a put or a deletion, if the key is watched.
+func (c *revisionChanges) add(l *mvcc.Logged, watches *index) {
+	at, known := c.byKey[string(l.Key)]
+	if !known {
+		found := watches.find(nil, l.Key, l.Rev.Main)
+		if len(found) == 0 {
+			return
+		}
+		if c.byKey == nil {
+			c.byKey = map[string]int{}
+		}
+		at = len(c.list)
+		c.byKey[string(l.Key)] = at
+		c.list = append(c.list, keyChange{key: bytes.Clone(l.Key), watches: found, before: l.Superseded()})
+	}
+	k := &c.list[at]
+	c.changes++
+	k.after, k.order = mvcc.Item{}, c.changes
+	if l.Kind == mvcc.ChangePut && l.Attr.Type == mvcc.String {
+		k.after = l.Put()
+		k.after.Key, k.after.Value = k.key, bytes.Clone(k.after.Value)
+	}
+}
+
+func (c *revisionChanges) reset() {
+	if len(c.list) > keysKeptMax {
+		*c = revisionChanges{}
+		return
+	}
+	clear(c.list)
+	clear(c.byKey)
+	c.list, c.changes = c.list[:0], 0
+}
+
+// finish gives the events of the collected revision to the watches.
+func (r *reader) finish(store *mvcc.Store, rev uint64) error {
+	defer r.revision.reset()
+	slices.SortFunc(r.revision.list, func(a, b keyChange) int { return a.order - b.order })
+	for i := range r.revision.list {
+		if err := r.emit(store, &r.revision.list[i], rev); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// emit gives a PUT if the key is a string after the revision, and a DELETE if it only was one
+// before. A watch without PUTs also gets the DELETE of a key that the revision created again.
+func (r *reader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err error) {
+	isString := k.after.Type == mvcc.String
+	ended := !isString || k.after.Create.Main == rev
+	wantsPrev := slices.ContainsFunc(k.watches, func(w *watch) bool { return w.prev })
+	var old mvcc.Item
+	if k.before != (mvcc.Revision{}) && (wantsPrev || ended) {
+		if old, err = store.VersionAt(k.before); err != nil {
+			return err
+		}
+	}
+	var put, prev *mvccpb.KeyValue
+	if isString {
+		put, err = load(store, k.after)
+	}
+	if err == nil && wantsPrev && old.Type == mvcc.String {
+		prev, err = load(store, old)
+	}
+	if err == nil {
+		r.distribute(k, rev, put, prev, ended && old.Type == mvcc.String)
+	}
+	return err
+}
+
+// distribute gives each watch of a key the one event that it gets. put and prev may be nil.
+func (r *reader) distribute(k *keyChange, rev uint64, put, prev *mvccpb.KeyValue, deleted bool) {
+	var puts, deletions [2]*mvccpb.Event // without and with prev
+	if put != nil {
+		puts = r.eventPair(mvccpb.Event_PUT, put, prev)
+	}
+	if deleted {
+		deletions = r.eventPair(mvccpb.Event_DELETE, &mvccpb.KeyValue{Key: k.key, ModRevision: int64(rev)}, prev)
+	}
+	r.sent += len(k.watches)
+	for _, w := range k.watches {
+		form := 0
+		if w.prev && rev > w.floor {
+			form = 1
+		}
+		if put != nil && !w.noPut {
+			r.give(w, puts[form])
+		} else if deleted && !w.noDelete {
+			r.give(w, deletions[form])
+		}
+	}
+}
+
+func (r *reader) eventPair(kind mvccpb.Event_EventType, kv, prev *mvccpb.KeyValue) [2]*mvccpb.Event {
+	plain := &mvccpb.Event{Type: kind, Kv: kv}
+	full := plain
+	if prev != nil {
+		full = &mvccpb.Event{Type: kind, Kv: kv, PrevKv: prev}
+	}
+	r.bytes += sizeOf(full)
+	return [2]*mvccpb.Event{plain, full}
+}
+
+// readCompacted gives the events of the compacted revision itself. etcd lets a watch begin there,
+// and it is often the current revision: after a restore, or when nothing was written for long.
+//
+// The versions before it are gone. So the events have no prev_kv, and a key that was deleted or
+// became another type gets a DELETE even if it was no string before.
+func (r *reader) readCompacted(store *mvcc.Store, watches *index, rev uint64) error {
+	keys, rebound, err := store.KeysChangedAt(rev, r.o.Database)
+	if err != nil {
+		return err
+	}
+	if rebound {
+		r.part.resumes = rev + 1
+		return nil
+	}
+	seen := map[string]bool{}
+	for _, key := range keys {
+		k := keyChange{key: key, watches: watches.find(nil, key, rev)}
+		if len(k.watches) == 0 || seen[string(key)] {
+			continue
+		}
+		seen[string(key)] = true
+		it, live, err := r.lookup(store, key, rev)
+		var put *mvccpb.KeyValue
+		if err == nil && live && it.Type == mvcc.String {
+			put, err = load(store, it)
+		}
+		if err != nil {
+			return err
+		}
+		r.distribute(&k, rev, put, nil, !live || it.Type != mvcc.String && it.Create.Main == rev)
+	}
+	r.part.to = rev
+	return nil
+}
+
+// lookup returns a key as of a revision. The item stays valid without the store's lock.
+func (r *reader) lookup(store *mvcc.Store, key []byte, rev uint64) (it mvcc.Item, live bool, err error) {
+	store.RLock()
+	defer store.RUnlock()
+	v, err := store.At(rev)
+	if err != nil {
+		return it, false, err
+	}
+	it, live = v.Lookup(v.Keyspace(r.o.Database), key)
+	it.Key, it.Value = key, bytes.Clone(it.Value)
+	return it, live, nil
+}
+
+// load returns a string with its value. The result may alias it.Value.
+func load(store *mvcc.Store, it mvcc.Item) (kv *mvccpb.KeyValue, err error) {
+	kv = KeyValue(&it)
+	kv.Value, err = store.View().Load(it)
+	return kv, err
+}

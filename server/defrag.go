@@ -1,0 +1,100 @@
+package server
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/redoubt-db/redoubt/commit"
+)
+
+// This file has the node's part of etcd's Defragment.
+
+const (
+	defragPoll = 10 * time.Millisecond
+
+	// garbageWaitMax bounds the wait for compaction to finish, which it may never do on a busy node.
+	garbageWaitMax = 30 * time.Second
+
+	// deletionWaitMax bounds the wait for replaced files to be deleted. An export may keep them open.
+	deletionWaitMax = 3 * time.Second
+)
+
+// compactionMax returns how far history may be compacted without a loss for exports, watches and
+// consumers of the change feed. While writes are refused for lack of space, those do not count.
+func (srv *Server) compactionMax(compacted uint64) uint64 {
+	limit := uint64(math.MaxUint64)
+	if !srv.writer.Guard.Refusal().IsNone() {
+		return limit
+	}
+	if held := srv.exports.held(); held != 0 {
+		limit = held
+	}
+	if held, ok := srv.followedAnywhere(compacted); ok {
+		limit = min(limit, held)
+	}
+	return limit
+}
+
+// freeDiskNow frees the disk space of what is compacted. Once begun, the work continues even if ctx
+// ends, since etcdctl waits only five seconds by default.
+func (c *chores) freeDiskNow(ctx context.Context) error {
+	result := make(chan error, 1)
+	for requests := c.defrags; ; requests = nil {
+		select {
+		case requests <- result:
+		case err := <-result:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-c.ended:
+			return errEnding
+		}
+	}
+}
+
+// serveDefrags serves freeDiskNow, one request at a time, until the chores end.
+func (c *chores) serveDefrags() {
+	for {
+		select {
+		case result := <-c.defrags:
+			result <- c.defragment()
+		case <-c.ended:
+			return
+		}
+	}
+}
+
+func (c *chores) defragment() error {
+	srv := c.srv
+	if err := c.poll(garbageWaitMax, func() bool { return srv.freed().garbage == 0 }); err != nil {
+		return err
+	}
+	// The batch that removed the last garbage may still be open. One more step is applied after it.
+	if err := srv.group.Await(commit.CompactStep(1)...); err != nil {
+		return err
+	}
+	if err := c.poll(math.MaxInt64, func() bool { return !c.giving.Swap(true) }); err != nil {
+		return err
+	}
+	defer c.giving.Store(false)
+	if err := c.freeDisk(); err != nil {
+		return err
+	}
+	return c.poll(deletionWaitMax, func() bool {
+		defer srv.machine.RUnlock()
+		return !srv.machine.RLock() || srv.machine.Space().Store.DiskObsolete() == 0
+	})
+}
+
+// poll waits until a condition holds or a time has passed. It fails only when the chores end.
+func (c *chores) poll(limit time.Duration, holds func() bool) error {
+	for began := time.Now(); !holds() && time.Since(began) < limit; {
+		select {
+		case <-time.After(defragPoll):
+		case <-c.ended:
+			return errEnding
+		}
+	}
+	return nil
+}
