@@ -26,8 +26,11 @@ type State struct {
 	space *keyspace.Space
 }
 
-// User returns the user of a name, or nil.
+// User returns the user of a name, or nil. The server's own lines are not users.
 func (s State) User(name string) *acl.User {
+	if strings.HasPrefix(name, " ") {
+		return nil
+	}
 	if u, err := acl.ParseUser(s.space.UserLine(name)); err == nil {
 		return u
 	}
