@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -29,7 +30,7 @@ type waiters struct {
 	blocked atomic.Int64 // clients whose command has found nothing yet: blocked_clients of INFO
 
 	mu      sync.Mutex // innermost; may be locked while the store's lock is held
-	seq     uint64     // number of the client that began to wait last
+	seq     uint64     // highest waiter.seq; follows the wall clock, so that numbers of other nodes fit in
 	lines   map[lineKey]*line
 	dbs     map[uint32]int        // number of lines in each database
 	streams map[lineKey][]lineKey // lines of each stream, by lineKey.at
@@ -100,8 +101,8 @@ func (w *waiters) list(b *waiter) {
 	if w.home == nil {
 		w.home = b.s.loop
 	}
-	w.seq++
-	b.seq, b.listed, b.trying = w.seq, true, false
+	w.seq = max(w.seq+1, uint64(time.Now().UnixNano()), b.ticket)
+	b.seq, b.listed, b.trying = cmp.Or(b.ticket, w.seq), true, false
 	b.seats = make([]seat, 0, len(b.keys))
 	for _, key := range b.keys {
 		w.join(b, b.lineOf(key))
@@ -119,18 +120,26 @@ func (w *waiters) join(b *waiter, id lineKey) {
 			w.streams[id.at()] = append(w.streams[id.at()], id)
 		}
 	}
-	if l.last != nil && l.last.b == b {
+	before := l.last
+	for before != nil && before.b.seq > b.seq { // b has waited on another node before
+		before = before.before
+	}
+	if before != nil && before.b == b {
 		return // the command names the key twice
 	}
-	b.seats = append(b.seats, seat{b: b, line: l, before: l.last})
+	b.seats = append(b.seats, seat{b: b, line: l, before: before})
 	p := &b.seats[len(b.seats)-1]
-	if l.last != nil {
-		l.last.after = p
+	if before != nil {
+		p.after, before.after = before.after, p
 	} else {
-		l.first = p
+		p.after, l.first = l.first, p
 	}
-	l.last = p
-	if l.idle == nil {
+	if p.after != nil {
+		p.after.before = p
+	} else {
+		l.last = p
+	}
+	if l.idle == nil || b.seq < l.idle.b.seq {
 		l.idle = p
 	}
 }

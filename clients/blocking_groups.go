@@ -89,7 +89,11 @@ func (b *waiter) enterLog() {
 
 // rests lets a client wait after its command found nothing. If the client has gone or its time is up, the waiting ends instead.
 func (b *waiter) rests() {
+	if !b.waits {
+		b.noteResolved()
+	}
 	b.counts()
+	b.startReports()
 	switch {
 	case b.s.ended:
 		b.leave()

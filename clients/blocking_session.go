@@ -34,6 +34,8 @@ type waiter struct {
 	least    int       // the fewest elements that the command takes
 	most     int       // the most elements that the command takes
 	trial    bool      // it may be large, so its tries are trials: see large.go
+	ticket   uint64    // the seq that it had on another node, or 0
+	deadline time.Time // of its timeout; zero if it has none
 
 	// waiters.mu guards the fields of this group.
 	listed   bool    // the client is in the lines of its keys
@@ -56,6 +58,9 @@ type waiter struct {
 	follows *watch.Question    // the client's question to the log of changes, if it reads that
 	instead []byte             // the reply when the client gives up; nil: null
 	told    []func(ended bool) // called when the waiting is over: see end
+
+	resolvedIDs [][]byte // XREAD: its ids, if "$" or "+" were among them
+	reporter    reporter
 }
 
 // block runs a write that may wait, such as BLPOP. The session runs no other command until this one is answered.
@@ -74,15 +79,15 @@ func (s *Session) block(e *entry, args [][]byte) {
 // newWaiter makes the session wait for a command, and starts the timer of the command's timeout.
 func (s *Session) newWaiter(e *entry, args [][]byte) *waiter {
 	own := argv.Clone(args)
-	b := &waiter{s: s, e: e, args: own, sent: own, proto: s.proto, db: s.db, typ: waitTypes(e)[0]}
+	b := &waiter{s: s, e: e, args: own, sent: own, proto: s.proto, db: s.db, typ: waitTypes(e)[0], ticket: s.sharding.ticket}
 	for _, key := range e.WaitKeys(own) {
 		b.keys = append(b.keys, string(key))
 	}
 	s.wait()
 	s.blocked = b
 	s.late = newLate(e, own, s.svc.mono())
-	if ms, err := e.Timeout(own); err == nil && ms > 0 && ms < int64(time.Duration(1<<62)/time.Millisecond) {
-		b.timer = time.AfterFunc(time.Duration(ms)*time.Millisecond, func() { s.loop.post(func() { b.end(nil, nil) }) })
+	if b.deadline = deadlineOf(e, own); !b.deadline.IsZero() {
+		b.timer = time.AfterFunc(time.Until(b.deadline), func() { s.loop.post(func() { b.end(nil, nil) }) })
 	}
 	return b
 }
@@ -235,6 +240,9 @@ func (b *waiter) end(instead []byte, told func(ended bool)) {
 // finish replies to the client, and its session runs the next commands. rev is the revision that the command made, or 0. ended says that the
 // waiting was given up.
 func (b *waiter) finish(reply []byte, rev uint64, ended bool) {
+	if b.followSlot(reply) {
+		return
+	}
 	s := b.s
 	b.forget(ended)
 	if s.closed {
@@ -283,7 +291,7 @@ func (b *waiter) forget(ended bool) {
 		b.s.setFlag(flagBlocked, false)
 		svc.waiters.blocked.Add(-1)
 	}
-	for _, t := range [...]*time.Timer{b.timer, b.claimer} {
+	for _, t := range [...]*time.Timer{b.timer, b.claimer, b.reporter.timer} {
 		if t != nil {
 			t.Stop()
 		}

@@ -160,6 +160,9 @@ func (s *Session) refuse(e *entry, args [][]byte) resp.Value {
 	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.stale && e.Read != nil && e.Write == nil) {
 		return members.LoadingReply
 	}
+	if r := svc.node.Shards.Claimed(); r != nil && !e.Keys.None() {
+		return *r
+	}
 	if r := svc.refuseFollower(e); !r.IsNone() {
 		return r
 	}

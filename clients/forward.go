@@ -22,11 +22,10 @@ var (
 
 // forward sends a command whose slot is n to its shard. Other commands of the session wait for the reply.
 func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) fate {
-	forAll := shards.ForAll[e.name]
 	switch queues := s.multi != nil && e.name != "exec"; {
-	case queues && !runsInMulti(e) && (forAll != nil || e.IsSession() && n == slot.None && !slices.Contains([]string{"ping", "echo", "time", "unwatch"}, e.name)):
-		return s.turnAway(e, args, errForwardedMulti) // it would concern one shard, or the wrong connection
-	case queues, n == slot.None && forAll == nil, !s.mayRun(e):
+	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
+		return s.turnAway(e, args, errForwardedMulti)
+	case queues, n == slot.None && shards.ForAll[e.name] == nil, !s.mayRun(e):
 		return goesOn
 	case s.pendingWrites+s.pendingReads > 0:
 		return heldBack
@@ -36,11 +35,42 @@ func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) fate {
 	if denial := s.denial(e, args); !denial.IsNone() {
 		return s.reject(e, denial)
 	}
-	h, errand := &s.sharding, s.errand(n, e, args)
+	if e.name == "exec" && slices.ContainsFunc(s.multi.ops, s.blocksForwarding) { // queued before the group became a shard
+		return s.reject(e, s.endedBy(args, errForwardedMulti))
+	}
+	s.sendErrand(t, e, s.errand(n, e, args))
+	return answered
+}
+
+// forwards reports whether the session's commands go to other nodes if the group is a shard. The console shows the keys of this shard.
+func (s *Session) forwards() bool {
+	return s.svc.forwards && !s.sharding.upstream && s.loop != s.svc.net.inside
+}
+
+// forwardableInMulti reports whether a command whose slot is n may be part of a forwarded transaction. Others would concern one shard
+// or the wrong connection, or would have several replies.
+func forwardableInMulti(e *entry, n int) bool {
+	switch {
+	case shards.ForAll[e.name] != nil, e.name == "sunsubscribe":
+		return false
+	case e.IsSession() && n == slot.None:
+		return slices.Contains([]string{"ping", "echo", "time", "unwatch"}, e.name)
+	}
+	return true
+}
+
+func (s *Session) blocksForwarding(q queued) bool {
+	n, _ := s.svc.slotWith(q.entry, q.args, slot.None)
+	return !forwardableInMulti(q.entry, n)
+}
+
+// sendErrand makes the session wait for the reply to an errand.
+func (s *Session) sendErrand(t *slot.Table, e *entry, errand *shards.Errand) {
+	h, forAll := &s.sharding, shards.ForAll[e.name]
 	if h.forwarder == nil {
 		h.forwarder = s.svc.node.Shards.NewForwarder()
 	}
-	if h.blocks = e.Flags&command.Blocking != 0 && e.Waits(args); s.ended {
+	if h.blocks = errand.Wait != nil; s.ended {
 		h.sideEnded()
 	}
 	f := h.forwarder
@@ -50,7 +80,6 @@ func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) fate {
 		}
 		return f.Do(errand)
 	})
-	return answered
 }
 
 // errand describes a command for the forwarder. For EXEC it ends the transaction. For WATCH it notes the key, by which EXEC finds the slot.
@@ -67,7 +96,10 @@ func (s *Session) errand(n int, e *entry, args [][]byte) *shards.Errand {
 		s.endMulti()
 		return errand
 	}
-	errand.Commands = [][][]byte{argv.Clone(args)}
+	errand.Commands, errand.Reads = [][][]byte{argv.Clone(args)}, e.Read != nil && e.Write == nil
+	if e.Flags&command.Blocking != 0 && e.Waits(args) {
+		errand.Wait = &shards.Wait{Spec: e.Spec, Deadline: deadlineOf(e, args)}
+	}
 	if errand.Watch {
 		s.watch([]sm.Guard{{DB: s.db, Key: bytes.Clone(args[1])}})
 	}
@@ -93,6 +125,9 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	if json.Unmarshal(text, &c) != nil || c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
 		return resp.Error("ERR this node cannot act for that client")
 	}
+	if !s.svc.node.Shards.IsMeant(t, c.Group) {
+		return resp.Error("ERR a restored group has replaced this one")
+	}
 	a := s.svc.users.Find(string(c.User))
 	if a == nil {
 		return resp.Error("ERR this shard does not know the user")
@@ -100,6 +135,7 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	s.logIn(a)
 	s.selects(c.DB)
 	s.sharding.upstream, s.proto, s.stale = true, c.Proto, c.Stale
+	s.sharding.wantsReports, s.sharding.ticket = c.Reports, c.Ticket
 	s.info.proto.Store(int32(c.Proto))
 	if s.info.name.Store(nil); c.Name != "" {
 		s.info.name.Store(&c.Name)

@@ -91,7 +91,7 @@ func (s *Session) endedBy(args [][]byte, fault resp.Value) resp.Value {
 func (s *Session) queue(e *entry, args [][]byte) {
 	m := s.multi
 	if m.dirty { // EXEC will abort. Keeping nothing more limits the memory of a client that ignores the replies
-		s.reply(resp.Simple("QUEUED"))
+		s.reply(queuedReply)
 		return
 	}
 	if e.Flags&command.Long != 0 && e.Write == nil && e.Read == nil {
@@ -109,7 +109,7 @@ func (s *Session) queue(e *entry, args [][]byte) {
 		s.reply(resp.Error("ERR transaction is larger than max-request-size"))
 		return
 	}
-	s.reply(resp.Simple("QUEUED"))
+	s.replyQueued()
 }
 
 func (s *Session) endMulti() {
@@ -137,7 +137,7 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 		return resp.Error("ERR EXEC without MULTI")
 	case m.dirty:
 		s.endMulti()
-		return resp.Error("EXECABORT Transaction discarded because of previous errors.")
+		return errExecAbort
 	}
 	guards := s.watched
 	s.endMulti()
@@ -204,12 +204,16 @@ func (s *Session) goOn() resp.Value {
 	s.exec = nil
 	s.waiting = s.db != x.db && len(x.guards) > 0
 	s.executed = append(s.executed, executed{x.queued, x.bytes, s.waiting, x.db})
+	if s.large.way == large.Beside || s.pendingReads > 0 {
+		s.payQueued(queuedReply)
+	}
 	if s.large.way == large.Beside {
 		op := sm.LocalOp{Ready: slots(x.ops), Patient: true}
 		s.keepsOp(&op)
 		s.stageBeside(sm.Job{Request: sm.AppendMulti(nil, x.guards, x.ops), Op: op})
 		return resp.None
 	}
+	s.stageQueued()
 	s.beginRequest()
 	s.loop.stage.body = sm.AppendMulti(s.loop.stage.body, x.guards, x.ops)
 	op := s.loop.stageOp(sm.OpRequest, s.owner(), s.proto)

@@ -52,7 +52,7 @@ func sessionOf(owner any) *Session {
 func (l *loop) deliver(d *delivery) {
 	l.unanswered = 0
 	out, start := d.local.Out, 0
-	failed := !d.err.IsNone()
+	failed, aborted := !d.err.IsNone(), false
 	for i := range d.local.Ops {
 		op := &d.local.Ops[i]
 		end := op.End
@@ -60,6 +60,11 @@ func (l *loop) deliver(d *delivery) {
 		if !failed {
 			reply = out[start:end]
 			start = end
+			if aborted {
+				reply, aborted = errExecAbort.Encode(op.Proto), false
+			} else if op.Kind == sm.OpReply {
+				reply, aborted = redirectQueued(d.local, i, reply)
+			}
 		}
 		switch o := op.Owner.(type) {
 		case *Session:

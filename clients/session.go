@@ -236,6 +236,9 @@ func (s *Session) parse(b []byte) int {
 		}
 		done += n
 	}
+	if s.sharding.queuedOwed > 0 && !s.parked { // the client may wait for these before it sends EXEC
+		s.payQueued(queuedReply)
+	}
 	return done
 }
 
@@ -267,6 +270,9 @@ func (s *Session) protocolError(err error) {
 func (s *Session) reply(v resp.Value) {
 	if v.IsNone() {
 		return
+	}
+	if s.sharding.queuedOwed > 0 {
+		s.payQueued(queuedReply)
 	}
 	switch s.mode {
 	case replyOff:

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strings"
@@ -23,6 +24,10 @@ type sharding struct {
 	upstream  bool  // the session runs the commands that another node forwards
 	forwarder *shards.Forwarder
 	blocks    bool // the command that is being forwarded may wait for ever
+
+	wantsReports bool   // upstream: the forwarding node expects the status of blocking commands
+	ticket       uint64 // upstream: the position that the next blocking command had elsewhere, or 0
+	queuedOwed   int    // replies QUEUED that are held back: see multi_slots.go
 }
 
 // fate is what steer has done with a command.
@@ -38,6 +43,9 @@ var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a tran
 
 // steer decides where a command runs.
 func (s *Session) steer(t *slot.Table, e *entry, args [][]byte) fate {
+	if e.name == "sunsubscribe" && s.multi != nil && (s.forwards() || s.sharding.upstream) {
+		return s.turnAway(e, args, errForwardedMulti)
+	}
 	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && (s.multi == nil || s.multi.dirty) {
 		return goesOn
 	}
@@ -55,7 +63,7 @@ func (s *Session) steer(t *slot.Table, e *entry, args [][]byte) fate {
 	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.upstream || s.user() == s.svc.users.Shards):
 		s.reply(s.actFor(t, args[3]))
 		return answered
-	case s.svc.forwards && !s.sharding.upstream && e.name != "ssubscribe" && s.loop != s.svc.net.inside: // the console shows the keys of this shard
+	case s.forwards() && e.name != "ssubscribe":
 		return s.forward(t, n, e, args)
 	case n == slot.None || t.Serves(n):
 		return goesOn
@@ -102,14 +110,24 @@ func (s *Session) denial(e *entry, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look for MOVED.
+// reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look for MOVED, unless the commands
+// before it can still get the redirection.
 func (s *Session) reject(e *entry, reply resp.Value) fate {
 	if s.abortMulti(); e.name == "exec" {
 		s.endMulti()
+		if s.sharding.queuedOwed > 0 && isRedirection(reply.Encode(s.proto)) {
+			s.payQueued(reply)
+			reply = errExecAbort
+		}
 	}
 	e.stats.Rejected.Add(1)
 	s.reply(reply)
 	return answered
+}
+
+// isRedirection reports whether a reply says that a slot has left this shard, or is leaving it.
+func isRedirection(reply []byte) bool {
+	return bytes.HasPrefix(reply, []byte("-MOVED ")) || bytes.HasPrefix(reply, []byte("-"+command.ErrMoving))
 }
 
 // changeFunctions runs FUNCTION LOAD and the like in the first shard.

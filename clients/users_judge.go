@@ -26,6 +26,9 @@ func (s *Session) forbids(rights *acl.Rights, e *entry, args [][]byte) resp.Valu
 	if e.Flags&command.NoAuth != 0 {
 		return resp.None
 	}
+	if s.sharding.upstream && (e.name == "multi" || e.name == "unwatch") { // the forwarding node adds these, and relies on their effect
+		return resp.None
+	}
 	if !s.authenticated {
 		if !s.svc.users.Open() {
 			return noAuth

@@ -3,6 +3,8 @@ package command
 import (
 	"errors"
 	"math"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/resp"
@@ -27,6 +29,18 @@ func (s *Spec) Timeout(argv [][]byte) (ms int64, err error) {
 		return r.block, err
 	}
 	return args(argv).timeout(s.timeoutAt(argv))
+}
+
+// WithTimeout returns the arguments of a command that waits, with another timeout in milliseconds. It does not change argv.
+func (s *Spec) WithTimeout(argv [][]byte, ms int64) [][]byte {
+	own := slices.Clone(argv)
+	if s.Group == streamGroup {
+		r, _ := args(argv).streamReading(s.Write != nil)
+		own[r.blockAt] = strconv.AppendInt(nil, ms, 10)
+	} else {
+		own[s.timeoutAt(argv)] = strconv.AppendFloat(nil, float64(ms)/1000, 'f', 3, 64)
+	}
+	return own
 }
 
 // Waits reports whether a command that may wait does so with these arguments if it finds nothing.

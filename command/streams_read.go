@@ -143,6 +143,7 @@ type streamReading struct {
 	count           int
 	blocks          bool
 	block           int64 // how long to wait, in milliseconds; 0 is for ever
+	blockAt         int   // position of that number in the arguments
 	group, consumer []byte
 	noAck           bool
 	claims          bool  // also take entries that other consumers have not acknowledged
@@ -158,7 +159,7 @@ func (a args) streamReading(grouped bool) (r streamReading, err error) {
 		switch {
 		case a.Is(i, "BLOCK") && more > 0:
 			i++
-			r.blocks = true
+			r.blocks, r.blockAt = true, i
 			if r.block, err = a.blockMillis(i); err != nil {
 				return r, err
 			}

@@ -57,6 +57,9 @@ func (c *Change) Swaps() bool { return c.Op == opSwap }
 // Everywhere reports whether the change concerns all databases.
 func (c *Change) Everywhere() bool { return c.Op == opCome || c.Op == opGone }
 
+// Removes reports whether the change removed its key, or elements of it.
+func (c *Change) Removes() bool { return c.Op == opDel || c.Op == opRemove || c.Op == opCut }
+
 func (c *Change) tell(name string, value []byte) {
 	c.Fields = append(c.Fields, ChangeField{name, value})
 }

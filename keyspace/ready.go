@@ -34,6 +34,24 @@ func (v *View) GroupReady(key, group []byte) (int, error) {
 	return s.Lag(&g), nil
 }
 
+// LastDelivered returns the id that a consumer group has delivered last in each of some streams. It
+// returns nil if a stream or the group is missing. Like GroupReady, it counts no lookup.
+func (v *View) LastDelivered(keys [][]byte, group []byte) (ids []StreamID) {
+	for _, key := range keys {
+		it, ok := v.mv.Lookup(v.ks, key)
+		if !ok || it.Type != mvcc.Stream || !v.live(&it) {
+			return nil
+		}
+		s := StreamContent{c: v.mv.Collection(it)}
+		g, ok := s.Group(group)
+		if !ok {
+			return nil
+		}
+		ids = append(ids, g.Last)
+	}
+	return ids
+}
+
 // EndsGroup reports whether a change removes a consumer group.
 func EndsGroup(c *mvcc.Change) bool {
 	return c.Kind == mvcc.ChangeElementDelete && c.Side && c.Major == sideGroup

@@ -85,20 +85,23 @@ func (srv *Server) clusterCommands() []sessionCommand {
 	}
 }
 
-// clusterInfo runs CLUSTER INFO. The state is "fail" while no leader is known, because linearizable reads and writes wait then.
+// clusterInfo runs CLUSTER INFO. The state is "fail" while no leader is known, because linearizable reads and writes wait then. With
+// cluster-require-full-coverage it is also "fail" while slots of any shard are lost or down.
 func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	info := srv.replica.Info()
-	state, assigned, failing, nodes, size := "ok", slot.Count, 0, len(info.Members), 1
-	if srv.machine.Slots() != nil {
+	state, assigned, failing, failed, nodes, size := "ok", slot.Count, 0, 0, len(info.Members), 1
+	if srv.machine.Slots() != nil || srv.shards.Claimed() != nil {
 		assigned, nodes, size = 0, 0, 0
 		for _, shard := range srv.shards.Map() {
 			n := shard.Slots.Len()
-			if assigned, nodes, size = assigned+n, nodes+len(shard.Nodes), size+min(n, 1); !shard.Led {
+			if assigned, nodes, size = assigned+n, nodes+len(shard.Nodes), size+min(n, 1); shard.Down {
+				failed += n
+			} else if !shard.Led {
 				failing += n
 			}
 		}
 	}
-	if !info.Leader.Known || assigned == 0 {
+	if !info.Leader.Known || assigned == 0 || assigned-failed < slot.Count && srv.conf.Bool("cluster-require-full-coverage") {
 		state = "fail"
 	}
 	var w infoWriter
@@ -108,9 +111,9 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	}
 	w.field("cluster_state", state)
 	w.field("cluster_slots_assigned", assigned)
-	w.field("cluster_slots_ok", assigned-failing)
+	w.field("cluster_slots_ok", assigned-failing-failed)
 	w.field("cluster_slots_pfail", failing)
-	w.field("cluster_slots_fail", 0)
+	w.field("cluster_slots_fail", failed)
 	w.field("cluster_known_nodes", nodes)
 	w.field("cluster_size", size)
 	w.field("cluster_current_epoch", info.Term)

@@ -231,6 +231,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.intake.Import(srv.replica.Base); err != nil {
 		return err
 	}
+	srv.shards.CheckStanding()
 	srv.shards.Start()
 	if err := srv.openEtcd(); err != nil {
 		return err

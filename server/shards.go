@@ -22,6 +22,7 @@ func (srv *Server) newShards() *shards.Cluster {
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer,
 		Group: srv.ownShard, Leads: srv.leads, Spend: srv.disk.Spend, Follow: srv.followMaster, Lead: srv.makeLeader,
 		Paused: func() bool { return srv.clients.Paused() },
+		Founds: func() bool { return srv.group.Founds() },
 		Key:    func() string { return srv.users.ShardsKey() },
 		AskRedis: func(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error) {
 			return srv.intake.Ask(ctx, address, within, args...)
@@ -37,9 +38,6 @@ func (srv *Server) raftShard(s *clients.Session, args [][]byte) resp.Value {
 
 // raftShardCall runs RAFT SHARD-CALL.
 func (srv *Server) raftShardCall(s *clients.Session, args [][]byte) resp.Value {
-	if srv.loading.Load() { // but it is answered while the group copies the data of a server that it follows
-		return members.LoadingReply
-	}
 	verb, question := string(args[2]), bytes.Clone(args[3])
 	return srv.withShards(s, func() resp.Value { return srv.shards.Answer(verb, question) })
 }

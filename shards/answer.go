@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards/slot"
 	"github.com/redoubt-db/redoubt/sm"
@@ -22,6 +23,9 @@ func (c *Cluster) Answer(verb string, text []byte) resp.Value {
 	var q question
 	if json.Unmarshal(text, &q) != nil {
 		return ErrorReply(errQuestion)
+	}
+	if verb != "CLAIM" && !c.answering.Load() {
+		return members.LoadingReply
 	}
 	a, err := c.answer(verb, &q)
 	if err != nil {
@@ -46,11 +50,19 @@ func (c *Cluster) answer(verb string, q *question) (a *answer, err error) {
 		}
 	case verb == "JOIN" && q.Change != nil && q.Change.Op == slot.Join:
 		err = c.change(*q.Change, q.Data)
-	case t == nil || t.Cluster != q.Cluster || q.To != 0 && t.Self != q.To:
+	case verb == "PING":
+	case verb == "CLAIM":
+		err = c.acceptClaim(q.To)
+	case t == nil || t.Cluster != q.Cluster || q.To != 0 && t.Self != q.To || !c.IsMeant(t, q.Receiver):
 		err = errOtherShard
+	case fromReplacedGroup(t, verb, q):
+		err = errReplaced
 	case verb == "HELLO":
+		c.noteSender(t, q)
 	case verb == "CHANGE" && q.Change != nil:
-		err = c.change(*q.Change, nil)
+		if err = c.identifyRejoiner(t, q.Change); err == nil {
+			err = c.change(*q.Change, nil)
+		}
 	case t.Doubt:
 		err = slot.ErrDoubt
 	default:
@@ -69,6 +81,8 @@ func (c *Cluster) serve(verb string, q *question, a *answer) (err error) {
 		_, err = c.catchUp(q.From)
 	case "PAGE":
 		err = c.page(q, a)
+	case "UNSERVED":
+		err = c.checkUnserved(q)
 	case "SIZES":
 		a.Sizes, err = Measure(c.machine)
 	case "COMMON":

@@ -5,15 +5,16 @@
 //
 //	link.go, answer.go       how shards ask each other
 //	map.go                   what this node has heard of the others
+//	identity.go, claim.go    which group is a shard, wherever it runs; new groups at a shard's address
 //	fetch.go, give.go        the two ends of a move
 //	common.go, relay.go      users, functions, directives and messages, which all shards have
 //	operate.go               RAFT SHARD, with balance.go, leaders.go, follow.go and rejoin.go
-//	forward.go               commands of clients that know nothing of slots
+//	forward.go               commands of clients that know nothing of slots, with forward_*.go
 //
 // # Goroutines
 //
 // Start starts one for each job; they sleep while the group is alone. Each question to another shard may have one, and so may the messages for
-// each shard. Go starts one for a client's command. Stop ends them all, and Wait waits for them.
+// each shard. Go starts one for a client's command, and a timer watches its connection. Stop ends them all, and Wait waits for them.
 package shards
 
 import (
@@ -23,6 +24,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -47,6 +49,7 @@ type Options struct {
 
 	Group  func() Group               // describes this node's group
 	Leads  func() bool                // whether this node is its leader
+	Founds func() bool                // whether this start of the node has formed a new group
 	Paused func() bool                // whether CLIENT PAUSE is in force
 	Spend  func(bytes int)            // is told how many bytes a move is about to add to the log
 	Key    func() string              // the password of keyspace.ShardsUser
@@ -71,6 +74,10 @@ type Cluster struct {
 	common    atomic.Pointer[commonState]
 	compared  compared // only followCommon uses it
 
+	mapVersion atomic.Uint64              // rises when this node learns of other owners of slots
+	answering  atomic.Bool                // the log is replayed, so other shards get answers
+	claimed    atomic.Pointer[resp.Value] // see Claimed; stored with mu held
+
 	mu      sync.Mutex // innermost; guards the fields below, and those of peers
 	peers   map[uint64]*peer
 	known   slot.Spans         // the newest facts in the tables of peers; nil if there are none
@@ -78,6 +85,8 @@ type Cluster struct {
 	readers map[uint64]reader  // shards that copy slots from this node
 	sealed  sealed
 	gift    seenGift
+	claims  claimState
+	pings   map[string]pingState // by address
 }
 
 // job is work that a node repeats while its group is a shard.
@@ -93,9 +102,14 @@ type job struct {
 // jobEvery is how often a job runs if nothing wakes it, and how long it rests after an error.
 const jobEvery = 250 * time.Millisecond
 
+// retryEvery is the pause between attempts to reach a shard while somebody waits for it. It is shorter than the time for which a new
+// group waits before it serves, so a claim reaches that group first.
+const retryEvery = 100 * time.Millisecond
+
 // New returns a Cluster that does nothing yet.
 func New(o Options) *Cluster {
-	c := &Cluster{o: o, peers: map[uint64]*peer{}, idle: map[string][]*line{}, readers: map[uint64]reader{}}
+	c := &Cluster{o: o, peers: map[uint64]*peer{}, idle: map[string][]*line{}, readers: map[uint64]reader{}, pings: map[string]pingState{}}
+	c.claims.started = time.Now()
 	c.life, c.end = context.WithCancel(context.Background())
 	c.jobs = []*job{
 		{what: "ask the other shards", run: c.survey},
@@ -144,13 +158,18 @@ func (c *Cluster) Wait() { c.running.Wait() }
 
 // Changed is called when the table has changed. It does not block.
 func (c *Cluster) Changed(old, t *slot.Table) {
-	if old == nil || t == nil || old.Cluster != t.Cluster || old.Version != t.Version {
+	if old == nil || t == nil || old.Out != t.Out || !slices.Equal(old.Spans, t.Spans) {
+		c.mapVersion.Add(1)
+	}
+	if old == nil || t == nil || old.Cluster != t.Cluster || old.Version != t.Version || !slices.EqualFunc(old.Shards, t.Shards, sameGroup) {
 		c.forgetPeers(old, t)
 	} else if old.In != nil && t.In != nil && old.Out == t.Out { // most likely only a page was copied
 		return
 	}
 	c.wake()
 }
+
+func sameGroup(a, b slot.Shard) bool { return a.Identity == b.Identity }
 
 func (c *Cluster) wake() {
 	for _, j := range c.jobs {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
@@ -30,6 +31,10 @@ type Caller struct {
 	DB    uint32        `json:"db"`
 	Proto resp.Protocol `json:"proto"`
 	Stale bool          `json:"stale"`
+
+	Group   slot.Identity `json:"group,omitzero"`   // that is expected to be the shard
+	Reports bool          `json:"reports,omitzero"` // the forwarding node understands WaitStatus
+	Ticket  uint64        `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
 }
 
 // Errand is one request of a client.
@@ -38,8 +43,10 @@ type Errand struct {
 	Slot     int
 	Commands [][][]byte // one, or those of a transaction without MULTI and EXEC
 	Exec     bool
-	Watch    bool // the command is WATCH or WATCHREV
-	Watching bool // the client has watched keys before
+	Watch    bool  // the command is WATCH or WATCHREV
+	Watching bool  // the client has watched keys before
+	Reads    bool  // the command changes nothing, so it may run twice
+	Wait     *Wait // nil unless the command may block
 }
 
 // Forwarder has the connections of one client to the shards. One goroutine at a time may use it, and any may close it.
@@ -50,21 +57,26 @@ type Forwarder struct {
 	life    context.Context
 	lines   map[uint64]*upstream
 	watched *upstream // that has all keys which the client watches; nil if none has
+
+	sources         map[uint64]readSource // by shard
+	firstMapVersion uint64
 }
 
 // upstream is a connection that acts for a client.
 type upstream struct {
 	*line
-	in      *bufio.Reader
-	caller  []byte // as it was last told
-	watches bool
-	used    time.Time
+	address  string
+	received atomic.Int64 // bytes read through in
+	in       *bufio.Reader
+	caller   []byte // as it was last told
+	watches  bool
+	used     time.Time
 }
 
 // NewForwarder returns a Forwarder without connections.
 func (c *Cluster) NewForwarder() *Forwarder {
 	life, end := context.WithCancel(c.life)
-	return &Forwarder{Close: end, c: c, life: life, lines: map[uint64]*upstream{}}
+	return &Forwarder{Close: end, c: c, life: life, lines: map[uint64]*upstream{}, sources: map[uint64]readSource{}, firstMapVersion: c.mapVersion.Load()}
 }
 
 // Do runs an errand where its slot is, and returns the reply. It blocks.
@@ -81,56 +93,93 @@ func (f *Forwarder) persist(e *Errand, shard uint64) resp.Value {
 		if t.Doubt {
 			return doubted
 		}
-		id, sent := shard, time.Now()
+		id := shard
 		if id == 0 {
 			id, _ = f.c.owner(t, e.Slot)
 		}
+		if f.awaitLeader(t, id, e) {
+			first = time.Time{}
+		}
+		if e.Wait.expired() {
+			return resp.NullArray()
+		}
+		sent, patience := time.Now(), f.c.o.Writer.Timeout()
 		reply, again := f.try(t, id, e)
 		if !again {
 			return reply
 		}
-		if first.IsZero() || reply.IsNone() && time.Since(sent) > f.c.o.Writer.Timeout() { // a blocking command has waited
+		waited := e.Wait != nil && (e.Wait.reported || reply.IsNone() && time.Since(sent) > patience)
+		if first.IsZero() || waited {
 			first = time.Now()
 		}
-		if time.Since(first) > f.c.o.Writer.Timeout() || f.life.Err() != nil {
+		if time.Since(first) > patience || f.life.Err() != nil {
 			if reply.IsNone() {
 				return moving
 			}
 			return reply
 		}
-		f.c.rest(time.Since(first) / 4)
-		_, _ = f.c.greet(id, false) // it knows where the slot has gone
+		f.c.rest(time.Until(e.Wait.limit(time.Now().Add(time.Since(first) / 4))))
+		f.c.within(e.Wait.limit(first.Add(patience)), func() { _, _ = f.c.greet(id, false) }) // it knows where the slot has gone
 	}
 }
 
 // try sends an errand to one shard. If that answers MOVED, the reply is none.
 func (f *Forwarder) try(t *slot.Table, id uint64, e *Errand) (v resp.Value, again bool) {
-	e.Caller.Shard = id
-	u, err := f.connect(t, id, slot.Encode(&e.Caller))
+	e.Caller.Shard, e.Caller.Group, e.Caller.Reports = id, f.c.expected(t, id), true
+	if e.Wait != nil {
+		e.Caller.Ticket, e.Wait.reported = e.Wait.Status.Ticket, false
+	}
+	u, err := f.connect(t, id, e)
+	if err == nil {
+		err = f.keepMonotonic(t, id, u, e.Caller.Stale)
+	}
 	if err != nil {
-		return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied: " + words.OneLine(err.Error())), true
+		f.hangUp(id)
+		return unreachable(id, err), true
 	}
 	commands := e.Commands
-	if e.Exec {
-		if e.Watching && f.watched != u {
-			return resp.NullArray(), false
-		}
+	switch {
+	case e.Exec && e.Watching && f.watched != u:
+		return resp.NullArray(), false
+	case e.Exec:
 		commands = slices.Concat([][][]byte{{[]byte("MULTI")}}, commands, [][][]byte{{[]byte("EXEC")}})
+	case e.Wait != nil:
+		commands = [][][]byte{e.Wait.nextAttempt(commands[0])}
 	}
 	if u.watches && !e.Watching { // the client has ended its watch here, by UNWATCH or DISCARD
 		commands, u.watches = slices.Concat([][][]byte{{[]byte("UNWATCH")}}, commands), false
 	}
-	replies, err := u.exchange(commands)
-	if err != nil {
+	dog := f.c.startWatchdog(u)
+	replies, err := u.exchange(commands, e.Wait, dog)
+	silent := dog.stop()
+	if err != nil || silent || u.in.Buffered() > 0 { // bytes that nobody has asked for would be taken for the next reply
 		f.hangUp(id)
-		return commit.OutcomeUnknown, false
 	}
+	switch {
+	case err == nil:
+		return f.interpret(id, u, e, replies)
+	case f.mayRepeat(id, e, u.address, silent):
+		return unreachable(id, err), true
+	}
+	return commit.OutcomeUnknown, false
+}
+
+func unreachable(id uint64, err error) resp.Value {
+	return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied: " + words.OneLine(err.Error()))
+}
+
+// interpret returns the results of try for the replies of a member.
+func (f *Forwarder) interpret(id uint64, u *upstream, e *Errand, replies [][]byte) (v resp.Value, again bool) {
 	if e.Exec {
 		u.watches, f.watched = false, nil
 	}
-	for _, r := range replies {
-		if r[0] == '-' && bytes.HasPrefix(r, fmt.Appendf(nil, "-MOVED %d ", e.Slot)) {
+	for _, r := range replies { // in a transaction, a command may get these in place of QUEUED
+		switch {
+		case r[0] != '-':
+		case bytes.HasPrefix(r, fmt.Appendf(nil, "-MOVED %d ", e.Slot)):
 			return resp.None, true
+		case bytes.Equal(valueOf(r).Text(), moving.Text()):
+			return moving, true
 		}
 	}
 	v = valueOf(replies[len(replies)-1])
@@ -141,7 +190,11 @@ func (f *Forwarder) try(t *slot.Table, id uint64, e *Errand) (v resp.Value, agai
 			f.watched = nil
 		}
 	}
-	return v, v.IsError() && bytes.Equal(v.Text(), moving.Text())
+	noQuorum := v.IsError() && bytes.Equal(v.Text(), commit.NoQuorum.Text())
+	if noQuorum || v.IsError() && bytes.Equal(v.Text(), commit.OutcomeUnknown.Text()) { // the member may be cut off from the others
+		f.hangUp(id)
+	}
+	return v, noQuorum && e.Wait.waited()
 }
 
 func valueOf(reply []byte) resp.Value {
@@ -152,7 +205,8 @@ func valueOf(reply []byte) resp.Value {
 }
 
 // connect returns a connection to a shard that acts for the caller. One that was idle is tried first, so that a command is seldom lost in it.
-func (f *Forwarder) connect(t *slot.Table, id uint64, caller []byte) (u *upstream, err error) {
+func (f *Forwarder) connect(t *slot.Table, id uint64, e *Errand) (u *upstream, err error) {
+	caller, end := slot.Encode(&e.Caller), e.Wait.limit(time.Now().Add(f.c.o.Writer.Timeout()))
 	if u = f.lines[id]; u != nil {
 		if bytes.Equal(u.caller, caller) && time.Since(u.used) < helloEvery || u.actFor(caller) == nil {
 			return u, nil
@@ -166,12 +220,16 @@ func (f *Forwarder) connect(t *slot.Table, id uint64, caller []byte) (u *upstrea
 		addresses = own.addresses()
 	}
 	err = errNoShard
-	for _, address := range addresses {
+	for i, address := range addresses {
+		if i > 0 && time.Now().After(end) {
+			break
+		}
 		var l *line
 		if l, err = f.c.dial(f.life, address, f.c.o.Key()); err != nil {
 			continue
 		}
-		u = &upstream{line: l, in: bufio.NewReader(l.raw)}
+		u = &upstream{line: l, address: address}
+		u.in = bufio.NewReader(countingReader{l.raw, &u.received})
 		if err = u.actFor(caller); err == nil {
 			f.lines[id] = u
 			return u, nil
@@ -182,8 +240,10 @@ func (f *Forwarder) connect(t *slot.Table, id uint64, caller []byte) (u *upstrea
 }
 
 func (f *Forwarder) hangUp(id uint64) {
-	f.lines[id].close()
-	delete(f.lines, id)
+	if u := f.lines[id]; u != nil {
+		u.close()
+		delete(f.lines, id)
+	}
 }
 
 func (u *upstream) actFor(caller []byte) error {
@@ -191,11 +251,11 @@ func (u *upstream) actFor(caller []byte) error {
 		return err
 	}
 	u.caller = caller
-	return u.raw.SetDeadline(time.Time{}) // a command may block for ever; keepalive finds a node that is gone
+	return u.raw.SetDeadline(time.Time{}) // a watchdog takes over
 }
 
-// exchange sends commands, and returns their replies as they are.
-func (u *upstream) exchange(commands [][][]byte) (replies [][]byte, err error) {
+// exchange sends commands, and returns their replies as they are. It notes the reports of a blocking command in wait.
+func (u *upstream) exchange(commands [][][]byte, wait *Wait, dog *watchdog) (replies [][]byte, err error) {
 	var out []byte
 	for _, args := range commands {
 		out = resp.AppendHeader(out, '*', len(args))
@@ -206,12 +266,15 @@ func (u *upstream) exchange(commands [][][]byte) (replies [][]byte, err error) {
 	if _, err := u.raw.Write(out); err != nil {
 		return nil, err
 	}
-	for range commands {
-		reply, err := readReply(u.in)
-		if err != nil {
+	for len(replies) < len(commands) {
+		switch reply, err := readReply(u.in); {
+		case err != nil:
 			return nil, err
+		case wait != nil && wait.takeReport(reply):
+			dog.reports.Store(true)
+		default:
+			replies = append(replies, reply)
 		}
-		replies = append(replies, reply)
 	}
 	u.used = time.Now()
 	return replies, nil

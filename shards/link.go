@@ -39,6 +39,10 @@ type question struct {
 	From    uint64 `json:"from"`
 	To      uint64 `json:"to"` // an address may belong to another shard by now
 
+	Sender    slot.Identity `json:"sender,omitzero"`    // the group that asks
+	Receiver  slot.Identity `json:"receiver,omitzero"`  // the group that it expects
+	Addresses []string      `json:"addresses,omitzero"` // HELLO: of the members of the group that asks, unless that was restored
+
 	Have   uint64       `json:"have,omitzero"` // Hello.Seal of the table that the asking node has
 	Sure   bool         `json:"sure,omitzero"` // the answer must have all that was committed before
 	Change *slot.Change `json:"change,omitzero"`
@@ -46,6 +50,9 @@ type question struct {
 	Slots  slot.Set     `json:"slots,omitzero"`
 	Args   [][]byte     `json:"args,omitzero"`
 	Node   uint64       `json:"node,omitzero"`
+
+	DB       uint32    `json:"db,omitzero"`
+	Unserved *Unserved `json:"unserved,omitzero"`
 }
 
 // answer has the results of all verbs.
@@ -163,16 +170,51 @@ func (c *Cluster) ask(id uint64, within time.Duration, verb string, q question) 
 	if q.Cluster, q.From, q.To = t.Cluster, t.Self, id; id == t.Self {
 		return c.answer(verb, &q)
 	}
+	own := c.o.Group()
+	if q.Sender, q.Receiver = t.OwnIdentity(own.ID), c.expected(t, id); verb == "HELLO" && !t.Doubt {
+		q.Addresses = own.addresses()
+	}
 	fault := errors.New("it is not in the cluster")
+	var restored *answer
 	for _, address := range c.addresses(t, id) {
 		a, sent, err := c.askAt(address, within, verb, &q)
+		if err == nil && verb == "HELLO" {
+			h := *a.Hello
+			if h.Table == nil {
+				last, _ := c.lastHello(id)
+				h.Table = last.Table
+			}
+			if h.Table != nil && h.Table.Doubt { // the shard itself may still run at its other addresses
+				restored = cmp.Or(restored, a)
+				continue
+			}
+			if h.Table != nil && q.Receiver.Excludes(h.identity()) { // release 0.3.0 does not check that itself
+				err = errOtherShard
+			}
+		}
 		if err == nil || sent && (verb == "RELAY" || final(err)) {
 			c.withPeer(id, func(p *peer) { p.best = address })
 			return a, err
 		}
+		c.noteFailure(id, address, err)
 		fault = err
 	}
+	if restored != nil {
+		return restored, nil
+	}
 	return nil, fmt.Errorf("CLUSTERDOWN shard %s does not answer: %s", members.FormatID(id), fault.Error())
+}
+
+// noteFailure keeps clients away from an address at which another group answers.
+func (c *Cluster) noteFailure(id uint64, address string, err error) {
+	c.withPeer(id, func(p *peer) {
+		if p.best == address {
+			p.best = ""
+		}
+		if isStranger(err) && !slices.Contains(p.strangers, address) {
+			p.strangers = append(slices.Clip(p.strangers), address)
+		}
+	})
 }
 
 // final reports whether an error is a reply that other members of the shard would give too.
@@ -188,7 +230,11 @@ func (c *Cluster) addresses(t *slot.Table, id uint64) (list []string) {
 		return nil
 	}
 	c.withPeer(id, func(p *peer) {
-		for _, a := range slices.Concat([]string{p.best}, p.hello.addresses(), s.Addresses) {
+		known := slices.Concat([]string{p.best}, p.hello.addresses(), s.Addresses)
+		if p.failed || p.hello.Table != nil && p.hello.Table.Doubt {
+			known = append(known, c.rumoredAddresses(id)...)
+		}
+		for _, a := range known {
 			if a != "" && !slices.Contains(list, a) {
 				list = append(list, a)
 			}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -87,6 +88,10 @@ type peer struct {
 	failed bool   // the last question of survey had no answer
 	best   string // the address to try first
 	outbox outbox
+
+	led       time.Time // when it last answered and had a leader
+	announced []string  // where it last said that its members are
+	strangers []string  // addresses at which other groups have answered since its last answer; never changed in place
 }
 
 // sealed is the table whose hash was computed last.
@@ -117,11 +122,23 @@ func (c *Cluster) silent(id uint64) (is bool) {
 	return is
 }
 
+// down reports whether another shard has been silent or without a leader for some time.
+func (c *Cluster) down(id uint64) (is bool) {
+	c.withPeer(id, func(p *peer) {
+		unserved := p.failed || p.hello.Table != nil && (!p.hello.Led || p.hello.Table.Doubt)
+		is = unserved && min(time.Since(p.led), time.Since(p.known)) > silentMax
+	})
+	return is
+}
+
 // Trouble returns why some slots of the cluster are not served, or "".
 func (c *Cluster) Trouble() string {
 	t := c.machine.Slots()
 	switch {
 	case t == nil:
+		if reply := c.Claimed(); reply != nil {
+			return strings.TrimPrefix(string(reply.Text()), "CLUSTERDOWN ")
+		}
 		return ""
 	case t.Doubt:
 		return slot.ErrDoubt.Error()
@@ -139,14 +156,28 @@ func (c *Cluster) Trouble() string {
 func (c *Cluster) forgetPeers(old, t *slot.Table) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if t != nil {
+		c.claimed.Store(nil)
+	}
 	maps.DeleteFunc(c.peers, func(id uint64, _ *peer) bool {
 		return old == nil || t == nil || old.Cluster != t.Cluster || t.Shard(id) == nil
 	})
+	for id, p := range c.peers {
+		if now := t.IdentityOf(id); now != old.IdentityOf(id) && now.Group != p.hello.ID { // all of that was about the replaced group
+			*p = peer{known: time.Now(), asking: p.asking, outbox: p.outbox}
+		}
+	}
 	c.mergeKnown()
 }
 
 // mergeKnown needs the lock.
 func (c *Cluster) mergeKnown() {
+	before := c.known
+	defer func() {
+		if !slices.Equal(before, c.known) {
+			c.mapVersion.Add(1)
+		}
+	}()
 	c.known = nil
 	for _, p := range c.peers {
 		if t := p.hello.Table; t != nil && c.known == nil {
@@ -179,12 +210,19 @@ func (c *Cluster) hello(have uint64) (*Hello, error) {
 		}
 	}
 	return h, read(c.machine, func(s *keyspace.Space) {
-		view, memory := s.Store.View(), s.Store.MemoryUsed()
+		memory := s.Store.MemoryUsed()
 		h.Revision, h.Bytes = s.Store.Revision(), memory.Records+memory.Values+memory.Elements+memory.Tree+memory.Table
-		for _, b := range view.Databases() {
-			h.Keys += int64(view.Len(b.Keyspace))
-		}
+		h.Keys = countKeys(s)
 	})
+}
+
+// countKeys needs the store's read lock.
+func countKeys(s *keyspace.Space) (n int64) {
+	view := s.Store.View()
+	for _, b := range view.Databases() {
+		n += int64(view.Len(b.Keyspace))
+	}
+	return n
 }
 
 func (c *Cluster) seal(t *slot.Table) uint64 {
@@ -207,12 +245,40 @@ func (c *Cluster) survey(t *slot.Table) error {
 		})
 		if due {
 			c.Go(func() {
-				_, err := c.greet(s.ID, false)
-				c.withPeer(s.ID, func(p *peer) { p.asking, p.failed = false, err != nil })
+				defer c.withPeer(s.ID, func(p *peer) { p.asking = false })
+				for c.surveyOne(s.ID, false) != nil && c.awaitsRestart(s.ID) {
+					c.rest(retryEvery)
+				}
 			})
 		}
 	}
 	return nil
+}
+
+// surveyOne greets another shard. If that fails, it claims the addresses at which other groups answer.
+func (c *Cluster) surveyOne(id uint64, sure bool) error {
+	_, err := c.greet(id, sure)
+	var strangers []string
+	c.withPeer(id, func(p *peer) { p.failed, strangers = err != nil, p.strangers })
+	for _, address := range strangers {
+		if t := c.machine.Slots(); t != nil && !t.Doubt && t.Shard(id) != nil && slices.Contains(t.Shard(id).Addresses, address) {
+			c.claim(t, id, address)
+		}
+	}
+	return err
+}
+
+// awaitsRestart reports whether a shard that does not answer is asked again at once. The leader does so until other groups have taken all
+// of the shard's addresses, so that it claims them before they serve.
+func (c *Cluster) awaitsRestart(id uint64) (is bool) {
+	t := c.machine.Slots()
+	if t == nil || t.Doubt || t.Shard(id) == nil || !c.drives() {
+		return false
+	}
+	c.withPeer(id, func(p *peer) {
+		is = slices.ContainsFunc(t.Shard(id).Addresses, func(a string) bool { return !slices.Contains(p.strangers, a) })
+	})
+	return is
 }
 
 // greet asks a shard for its Hello, and notes it. The result has a table.
@@ -235,10 +301,13 @@ func (c *Cluster) greet(id uint64, sure bool) (*Hello, error) {
 			return
 		}
 		old := p.hello.Table
+		if p.failed, p.strangers = false, nil; h.Led && !h.Table.Doubt {
+			p.led = asked
+		}
 		if p.hello, p.heard = *h, asked; old == nil || !slices.Equal(old.Spans, h.Table.Spans) {
 			c.mergeKnown()
 		}
-		if list := h.addresses(); h.Led {
+		if list := h.addresses(); h.Led || h.Table.Doubt {
 			p.best = ""
 		} else if len(list) > 0 { // that member may be cut off from the others
 			p.best = list[rand.N(len(list))]
@@ -257,7 +326,17 @@ func (c *Cluster) catchUp(id uint64) (*Hello, error) {
 }
 
 func (c *Cluster) learn(other *slot.Table) error {
-	if t := c.machine.Slots(); t == nil || !t.Behind(other) {
+	t := c.machine.Slots()
+	if t == nil {
+		return nil
+	}
+	if !t.Doubt && c.isReplaced(t, other) {
+		return c.retire(other.Shard(t.Self))
+	}
+	if !c.recordsIdentities() {
+		other = other.WithoutIdentities()
+	}
+	if !t.Behind(other) {
 		return nil
 	}
 	return c.change(slot.Change{Op: slot.Learn, Table: other}, nil)
@@ -271,35 +350,46 @@ func (c *Cluster) noteNews(t *slot.Table) (fault error) {
 			h, fresh = Hello{Group: c.o.Group(), Table: t}, true
 		}
 		if fresh {
-			fault = cmp.Or(fault, c.noteAddresses(&s, &h), c.learn(h.Table))
+			fault = cmp.Or(fault, c.learn(h.Table), c.noteAddresses(t, &s, &h))
 		}
 	}
 	return fault
 }
 
 // noteAddresses asks again before it changes addresses, since h may be from a group that a restored one has replaced.
-func (c *Cluster) noteAddresses(s *slot.Shard, h *Hello) error {
-	if !h.Led || slices.Equal(slices.Sorted(slices.Values(h.addresses())), s.Addresses) {
+// It also records the group of a shard that has rejoined while this shard's log kept no identities.
+func (c *Cluster) noteAddresses(t *slot.Table, s *slot.Shard, h *Hello) error {
+	unrecorded := func() bool { return s.ID != t.Self && s.Generation == 0 && h.ID != s.ID && c.recordsIdentities() }
+	if !h.Led || h.Table.Doubt || slices.Equal(slices.Sorted(slices.Values(h.addresses())), s.Addresses) && !unrecorded() {
 		return nil
 	}
 	h, err := c.greet(s.ID, true)
-	if err != nil || len(h.addresses()) == 0 {
+	if err != nil || h.Table.Doubt || len(h.addresses()) == 0 {
 		return err
 	}
-	return c.change(slot.Change{Op: slot.Locate, Shard: s.ID, Addresses: slices.Sorted(slices.Values(h.addresses()))}, nil)
+	change := slot.Change{Op: slot.Locate, Shard: s.ID, Addresses: slices.Sorted(slices.Values(h.addresses())), Identity: s.Identity}
+	if unrecorded() {
+		change.Identity = slot.Identity{Group: h.ID, Generation: 1}
+	}
+	return c.change(change, nil)
 }
 
 // Shard is a shard as clients see it.
 type Shard struct {
 	Group
 	Slots slot.Set // that it serves
+	Down  bool     // it has been silent or without a leader for some time
 }
 
 // Map returns the shards, the first one in front. A group that is alone is one shard with all slots.
 func (c *Cluster) Map() (list []Shard) {
 	t := c.machine.Slots()
 	if t == nil || t.Doubt {
-		return []Shard{{c.o.Group(), t.Served()}}
+		own := Shard{Group: c.o.Group()}
+		if c.Claimed() == nil {
+			own.Slots = t.Served()
+		}
+		return []Shard{own}
 	}
 	spans := t.Spans
 	c.mu.Lock()
@@ -318,16 +408,22 @@ func (c *Cluster) Map() (list []Shard) {
 		if h.Table != nil {
 			slots = slots.Without(h.Table.Lost)
 		}
-		list = append(list, Shard{h.Group, slots})
+		list = append(list, Shard{h.Group, slots, s.ID != t.Self && c.down(s.ID)})
 	}
 	return list
 }
 
 // shown returns the last Hello of another shard. If the shard is silent, its members are shown as down. If it has not answered since this node
-// started, they are those in the table, with ids that stand in for the real ones.
+// started, they are those in the table, with ids that stand in for the real ones. Addresses at which other groups answer are left out.
 func (c *Cluster) shown(s *slot.Shard) Hello {
 	h, fresh := c.lastHello(s.ID)
-	if fresh {
+	var strangers []string
+	c.withPeer(s.ID, func(p *peer) {
+		if p.failed {
+			strangers = p.strangers
+		}
+	})
+	if fresh && strangers == nil {
 		return h
 	}
 	h.Led, h.Nodes = false, slices.Clone(h.Nodes)
@@ -339,5 +435,6 @@ func (c *Cluster) shown(s *slot.Shard) Hello {
 		port, _ := strconv.Atoi(digits)
 		h.Nodes = append(h.Nodes, Node{ID: xxhash.Sum64String(s.Addresses[i]), Host: host, Port: port, Plain: port})
 	}
+	h.Nodes = slices.DeleteFunc(h.Nodes, func(n Node) bool { return slices.Contains(strangers, n.address()) })
 	return h
 }

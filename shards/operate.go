@@ -25,11 +25,18 @@ var (
 // Operate runs RAFT SHARD with the arguments behind these words. It blocks. Commands that concern the whole cluster run in the first shard.
 func (c *Cluster) Operate(args [][]byte) resp.Value {
 	var err error
-	switch verb, t := strings.ToUpper(string(args[0])), c.machine.Slots(); {
+	verb, t, relocated := strings.ToUpper(string(args[0])), c.machine.Slots(), false
+	if verb == "ADD" && len(args) == 2 && t != nil && !t.Doubt {
+		relocated, err = c.relocate(t, string(args[1]))
+	}
+	switch {
+	case relocated:
 	case verb == "LIST" && len(args) == 1:
 		return c.list(t)
 	case verb == "ALONE" && len(args) == 1:
-		err = c.change(slot.Change{Op: slot.Alone}, nil)
+		if !c.rejectClaims() {
+			err = c.change(slot.Change{Op: slot.Alone}, nil)
+		}
 	case verb == "REJOIN":
 		err = c.rejoin(args[1:])
 	case t == nil || t.Doubt || t.Self == t.First():
@@ -106,7 +113,7 @@ func (c *Cluster) add(t *slot.Table, address string) error {
 	case a.Hello.ID == c.o.Group().ID:
 		return errors.New(address + " is a member of the first shard: start a new group, without --join")
 	case a.Hello.Table != nil && t != nil && t.Stays(a.Hello.Table.Self):
-		return nil
+		return c.noteFound(t, address, a.Hello)
 	case a.Hello.Table != nil:
 		return errors.New(address + " is leaving this cluster, or has left it: RAFT SHARD STOP keeps it, and RAFT SHARD ALONE there makes it a new group")
 	case t == nil:

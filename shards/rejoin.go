@@ -28,6 +28,7 @@ func (c *Cluster) rejoin(addresses [][]byte) error {
 			return atAddress(string(address), err)
 		}
 	}
+	identity := slot.Identity{Group: own.ID}
 	for version := uint64(0); ; version = t.Version { // the others may know of more shards
 		if t = c.machine.Slots(); t == nil || t.Shard(t.Self) == nil {
 			return errors.New("the cluster has removed this shard: RAFT SHARD ALONE makes its keys readable")
@@ -35,15 +36,15 @@ func (c *Cluster) rejoin(addresses [][]byte) error {
 		if t.Version == version {
 			break
 		}
-		err := c.checkGone(t, own.ID)
-		if err == nil {
+		generation, err := c.checkGone(t, own.ID)
+		if identity.Generation = generation + 1; err == nil {
 			err = c.changeAll(t, slot.Change{Op: slot.Fence, Shard: t.Self}, t.Self)
 		}
 		if now := c.machine.Slots(); err != nil && now != nil && now.Version == t.Version {
 			return err
 		}
 	}
-	if err := c.changeAll(t, slot.Change{Op: slot.Locate, Shard: t.Self, Addresses: own.addresses()}, 0); err != nil {
+	if err := c.changeAll(t, slot.Change{Op: slot.Locate, Shard: t.Self, Addresses: own.addresses(), Identity: identity}, 0); err != nil {
 		return err
 	}
 	if !t.Lost.Empty() {
@@ -60,18 +61,19 @@ func (c *Cluster) locate(h *Hello) error {
 }
 
 // checkGone returns an error if a member of the group that this one replaces still answers, at any address that a shard knows.
-func (c *Cluster) checkGone(t *slot.Table, group uint64) error {
-	known := make([][]string, len(t.Shards))
-	err := each(t, func(i int, id uint64) error {
+// It also returns the highest generation that a shard records for this one.
+func (c *Cluster) checkGone(t *slot.Table, group uint64) (generation uint64, err error) {
+	known, generations := make([][]string, len(t.Shards)), make([]uint64, len(t.Shards))
+	err = each(t, func(i int, id uint64) error {
 		h, err := c.greet(id, true)
 		if err == nil && h.Table.Shard(t.Self) != nil {
-			known[i] = h.Table.Shard(t.Self).Addresses
+			known[i], generations[i] = h.Table.Shard(t.Self).Addresses, h.Table.IdentityOf(t.Self).Generation
 		}
 		return err
 	})
 	for _, address := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(known...)))) {
 		if c.runs(address, t, t.Self, group) {
-			return errors.New("this shard still runs at " + address + ": stop all of its old members for good first")
+			return 0, errors.New("this shard still runs at " + address + ": stop all of its old members for good first")
 		}
 	}
 	for _, s := range t.Shards { // a shard that does not answer may have been removed
@@ -79,7 +81,7 @@ func (c *Cluster) checkGone(t *slot.Table, group uint64) error {
 			err = cmp.Or(c.learn(h.Table), err)
 		}
 	}
-	return err
+	return slices.Max(generations), err
 }
 
 // runs reports whether the node at an address is a member of a shard, and of another group than but. A node that is starting may be one.

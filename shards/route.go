@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
@@ -44,8 +45,8 @@ func (c *Cluster) Route(t *slot.Table, n int, secure bool) (reply resp.Value, ch
 		return moving, true
 	}
 	nodes := c.shown(s).Nodes
-	if len(nodes) == 0 {
-		return notServed, false
+	if len(nodes) == 0 || c.silent(id) {
+		return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied"), false
 	}
 	return resp.Error(fmt.Sprintf("MOVED %d %s:%d", n, nodes[0].Host, nodes[0].PortFor(secure))), changing
 }

@@ -64,6 +64,9 @@ func (x *execution) changeSlots(tx *keyspace.Tx) resp.Value {
 	if len(x.args) != 3 || x.queue || json.Unmarshal(x.args[1], &c) != nil || c.Time > wallMax || c.Revision > passedMax {
 		return command.WrongArity(SlotsCommand)
 	}
+	if !tx.Since(keyspace.SemanticsOfRelease4) { // older members ignore these fields
+		c.Identity, c.Table = slot.Identity{}, c.Table.WithoutIdentities()
+	}
 	at := slot.Moment{Revision: x.space.Store.View().Revision(), Time: tx.Now(), Random: tx.Rand()}
 	mark, old := tx.Mark(), tx.Slots()
 	next, err := old.Apply(&c, at)

@@ -28,7 +28,7 @@ const (
 	Leave  Op = "leave"  // Shard: the first shard marks it as leaving
 	Unlist Op = "unlist" // Shard, Count: the first shard removes one that has no slots
 	Forget Op = "forget" // Shard: the first shard removes one that is lost, and serves its slots without their keys
-	Locate Op = "locate" // Shard, Addresses: its members have changed
+	Locate Op = "locate" // Shard, Addresses: its members have changed. With Identity: so has its group
 	Learn  Op = "learn"  // Table: of another shard
 	Common Op = "common" // Count, Number: users, functions and directives were copied from the first shard
 
@@ -42,7 +42,7 @@ const (
 	Keep  Op = "keep"  // Number: the source serves the slots again
 	Swept Op = "swept" // Slots, Count: their old keys are removed
 
-	Doubt Op = "doubt" // the state has become the base of a new log
+	Doubt Op = "doubt" // the state has become the base of a new log, or another group has replaced this one
 	Fence Op = "fence" // Shard: any copy from it ends, since it was restored or is lost
 	Trust Op = "trust" // all other shards have applied Fence, and their tables are learned
 )
@@ -61,6 +61,7 @@ type Change struct {
 	Time      int64    `json:"time,omitzero"`
 	Place     []byte   `json:"place,omitzero"`
 	Closing   bool     `json:"closing,omitzero"`
+	Identity
 }
 
 // Moment is the place in a shard's log at which a change is applied.
@@ -149,7 +150,7 @@ func (t *Table) apply(c *Change, at Moment) error {
 	case c.Op == Learn && c.Table != nil && c.Table.Cluster == t.Cluster:
 		t.learn(c.Table)
 	case c.Op == Locate && t.Shard(c.Shard) != nil:
-		t.Shard(c.Shard).Addresses = c.Addresses
+		return t.Shard(c.Shard).locate(c)
 	case c.Op == Common && c.Count == t.Commons:
 		t.Commons, t.FirstUsers = t.Commons+1, c.Number
 	case c.Op == Swept && c.Count == t.Sweeps:
@@ -258,7 +259,8 @@ func (t *Table) drop() {
 
 // Behind reports whether another shard's table has newer facts.
 func (t *Table) Behind(other *Table) bool {
-	return other.Version > t.Version || !slices.Equal(t.Spans, t.Spans.Merge(other.Spans))
+	return other.Version > t.Version || !slices.Equal(t.Spans, t.Spans.Merge(other.Spans)) ||
+		slices.ContainsFunc(other.Shards, func(s Shard) bool { return t.newerIn(&s) != nil })
 }
 
 func (t *Table) learn(other *Table) {
@@ -266,11 +268,12 @@ func (t *Table) learn(other *Table) {
 		list := slices.Clone(other.Shards)
 		for i := range list {
 			if known := t.Shard(list[i].ID); known != nil {
-				list[i].Addresses = known.Addresses
+				list[i].Addresses, list[i].Identity = known.Addresses, known.Identity
 			}
 		}
 		t.Shards, t.Version = list, other.Version
 	}
+	t.learnIdentities(other)
 	if t.forgotten() { // its keys may be the only ones that are left of their slots
 		return
 	}

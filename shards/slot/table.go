@@ -44,6 +44,7 @@ type Shard struct {
 	ID        uint64   `json:"id"`
 	Addresses []string `json:"addresses"`        // of its members, for clients. Each shard keeps them up to date itself
 	Leaving   bool     `json:"leaving,omitzero"` // it takes no slots, and is removed when it has none
+	Identity
 }
 
 // Move is one attempt to move slots.

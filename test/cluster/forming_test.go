@@ -96,9 +96,7 @@ func TestMoved(t *testing.T) {
 
 func (r *rig) move(n *Node) {
 	r.t.Helper()
-	port, err := r.freePort()
-	r.must(err)
-	n.Port = port
+	r.must(n.ChangePort())
 }
 
 // TestWiped empties a voter's disk. It comes back as a new node, and the old one is removed.

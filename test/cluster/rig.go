@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -46,6 +47,7 @@ type Node struct {
 
 	rig    *Rig
 	paused bool
+	portMu sync.Mutex
 }
 
 // NewRig builds the server into dir, or takes the binary given.
@@ -172,7 +174,22 @@ func (r *Rig) Close() {
 }
 
 // Addr returns the node's client address.
-func (n *Node) Addr() string { return n.Host + ":" + strconv.Itoa(n.Port) }
+func (n *Node) Addr() string {
+	n.portMu.Lock()
+	defer n.portMu.Unlock()
+	return n.Host + ":" + strconv.Itoa(n.Port)
+}
+
+// ChangePort gives a node that does not run another address. Other goroutines may call Addr meanwhile.
+func (n *Node) ChangePort() error {
+	port, err := n.rig.freePort()
+	if err == nil {
+		n.portMu.Lock()
+		defer n.portMu.Unlock()
+		n.Port = port
+	}
+	return err
+}
 
 // Launch starts the process and returns at once.
 func (n *Node) Launch(more ...string) (err error) {

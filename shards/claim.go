@@ -1,0 +1,77 @@
+package shards
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// A shard that has lost its disks starts again as a new group, which would serve all keys. The
+// other shards stop sending clients there, but clients remember the address. So these shards claim
+// the address, and the node then refuses commands on keys. They log in as for RAFT SHARD ADD, so a
+// claim needs the same rights. A claim is kept in memory only: the shards repeat it.
+
+// claimableFor is how long after its first start a group accepts a claim although it has keys.
+// Clients of the lost shard may have written them. Older data belong to another application.
+const claimableFor = time.Minute
+
+// claimState is guarded by Cluster.mu.
+type claimState struct {
+	started  time.Time // of this node
+	rejected bool      // the operator has said that this group is meant to be alone
+}
+
+// isStranger reports whether an error comes from a node that is no member of the shard asked for.
+func isStranger(err error) bool {
+	return is(err, errOtherShard) || err != nil && strings.HasPrefix(err.Error(), "WRONGPASS")
+}
+
+// claim tells the node at an address that a shard is expected there. The node may refuse.
+func (c *Cluster) claim(t *slot.Table, id uint64, address string) {
+	if l, err := c.dial(c.life, address, ""); err == nil {
+		defer l.close()
+		_, _ = l.ask(helloMax, "CLAIM", &question{Cluster: t.Cluster, From: t.Self, To: id})
+	}
+}
+
+// acceptClaim answers CLAIM, also while the node starts.
+func (c *Cluster) acceptClaim(shard uint64) error {
+	isNew := c.o.Founds() && time.Since(c.claims.started) < claimableFor
+	if c.o.Key() != "" || !isNew && (!c.answering.Load() || !c.isEmpty()) {
+		return errors.New("this group is not new")
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.claims.rejected || c.machine.Slots() != nil || c.claimed.Load() != nil {
+		return nil
+	}
+	reply := resp.Error("CLUSTERDOWN a cluster expects its shard " + members.FormatID(shard) + " at this address, but this is a new group: " +
+		"restore the shard, or remove it with FORCE and ADD this group, or send RAFT SHARD ALONE here")
+	c.claimed.Store(&reply)
+	c.o.Log.Error("A cluster expects one of its shards at this address. This new group refuses commands on keys", "shard", members.FormatID(shard))
+	return nil
+}
+
+func (c *Cluster) isEmpty() (empty bool) {
+	_ = read(c.machine, func(s *keyspace.Space) { empty = countKeys(s) == 0 })
+	return empty
+}
+
+// Claimed returns the reply to commands on keys if a cluster has claimed this node's address, or
+// else nil.
+func (c *Cluster) Claimed() *resp.Value { return c.claimed.Load() }
+
+// rejectClaims ends a claim, and ignores further ones until the node restarts. It reports whether
+// there was one.
+func (c *Cluster) rejectClaims() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	had := c.claimed.Swap(nil) != nil
+	c.claims.rejected = c.claims.rejected || had
+	return had
+}

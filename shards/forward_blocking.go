@@ -1,0 +1,183 @@
+package shards
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// A blocking command is sent again when its slot moves or its member fails. Sent unchanged, it would
+// restart its timeout, queue behind later clients, and skip the entries added since it resolved "$".
+// So the member reports a WaitStatus before the reply: when the command begins to wait, and then
+// every ReportEvery. Release 0.3.0 neither asks for reports nor sends them.
+//
+// A member may die after taking an element for the client. The command is then sent again only if
+// the shard confirms that nothing was taken from its keys since the last report.
+
+// ReportEvery is the interval between two reports of a WaitStatus.
+const ReportEvery = time.Second
+
+// waitingPrefix begins a report. No reply to a blocking command is a simple string.
+const waitingPrefix = "WAITING "
+
+// changesAtOnce is how many changes one step of a search in the change feed reads.
+const changesAtOnce = 1024
+
+var errServed = errors.New("elements were taken from the keys meanwhile")
+
+// WaitStatus describes a blocking command that has found nothing so far.
+type WaitStatus struct {
+	Ticket   uint64    `json:"ticket"`            // its position among waiting clients; the lowest is served first
+	IDs      [][]byte  `json:"ids,omitzero"`      // XREAD: its ids, with "$" and "+" resolved
+	Unserved *Unserved `json:"unserved,omitzero"` // nil for reads, and if the member cannot tell
+}
+
+// Report returns the line that carries the status.
+func (s *WaitStatus) Report() resp.Value { return resp.Simple(waitingPrefix + string(slot.Encode(s))) }
+
+// Unserved is a state of a shard in which a command had taken nothing, and no attempt was in flight.
+type Unserved struct {
+	Revision  uint64              `json:"revision"`
+	Delivered []keyspace.StreamID `json:"delivered,omitzero"` // XREADGROUP: the group's last delivered id in each stream
+}
+
+// Wait is what a blocking command keeps from one member to the next.
+type Wait struct {
+	Spec     *command.Spec
+	Deadline time.Time  // zero if it has no timeout
+	Status   WaitStatus // the last one; Ticket is 0 until the command has waited somewhere
+
+	sent     bool // at least once
+	reported bool // by the member to which it was sent last
+}
+
+// takeReport reports whether a reply is a WaitStatus, and notes it.
+func (w *Wait) takeReport(reply []byte) bool {
+	text, ok := bytes.CutPrefix(reply, []byte("+"+waitingPrefix))
+	var status WaitStatus
+	if ok && json.Unmarshal(text, &status) == nil {
+		if status.IDs == nil { // a later member gets them resolved
+			status.IDs = w.Status.IDs
+		}
+		w.Status, w.reported = status, true
+	}
+	return ok
+}
+
+// waited reports whether the command has found nothing somewhere. w may be nil.
+func (w *Wait) waited() bool { return w != nil && w.Status.Ticket != 0 }
+
+// expired reports whether the command has waited for its whole timeout. w may be nil.
+func (w *Wait) expired() bool {
+	return w.waited() && !w.Deadline.IsZero() && !time.Now().Before(w.Deadline)
+}
+
+// limit returns the earlier of a moment and the end of the command's waiting. w may be nil.
+func (w *Wait) limit(end time.Time) time.Time {
+	if w.waited() && !w.Deadline.IsZero() && w.Deadline.Before(end) {
+		return w.Deadline
+	}
+	return end
+}
+
+// nextAttempt returns the arguments with the remaining timeout and the resolved ids.
+func (w *Wait) nextAttempt(args [][]byte) [][]byte {
+	if ids := w.Status.IDs; len(ids) > 0 && len(ids) < len(args) {
+		args = slices.Concat(args[:len(args)-len(ids)], ids)
+	}
+	if !w.Deadline.IsZero() && (w.sent || w.waited()) {
+		args = w.Spec.WithTimeout(args, max(1, time.Until(w.Deadline).Milliseconds()+1))
+	}
+	w.sent = true
+	return args
+}
+
+// mayRepeat reports whether an errand whose connection has broken can be sent again without
+// taking effect twice. silent says that the watchdog has closed the connection: that member may
+// still run, and serve the command at any time.
+func (f *Forwarder) mayRepeat(id uint64, e *Errand, address string, silent bool) bool {
+	w := e.Wait
+	switch {
+	case f.life.Err() != nil:
+		return false
+	case e.Reads:
+		return w == nil || w.waited()
+	case w == nil || !w.reported || w.Status.Unserved == nil || silent:
+		return false
+	}
+	f.c.rest(jobEvery) // for the member's last proposals to reach the leader
+	if f.c.ping(address) {
+		return false
+	}
+	args := e.Commands[0]
+	q := question{Sure: true, DB: e.Caller.DB, Args: w.Spec.WaitKeys(args), Data: w.Spec.ReadsFor(args), Unserved: w.Status.Unserved}
+	verdict, end := make(chan error, 1), time.Now().Add(f.c.o.Writer.Timeout())
+	f.c.within(end, func() {
+		_, err := f.c.ask(id, askMax, "UNSERVED", q)
+		for err != nil && !final(err) && time.Now().Before(end) && f.life.Err() == nil {
+			f.c.rest(retryEvery)
+			_, err = f.c.ask(id, askMax, "UNSERVED", q)
+		}
+		verdict <- err
+	})
+	return len(verdict) > 0 && <-verdict == nil
+}
+
+// awaitLeader holds a waiting write back while its shard answers but has no leader, as that shard
+// would hold it for a client of its own. It reports whether it has waited.
+func (f *Forwarder) awaitLeader(t *slot.Table, id uint64, e *Errand) (waited bool) {
+	for ; e.Wait.waited() && !e.Reads && !e.Wait.expired() && f.life.Err() == nil; waited = true {
+		h, fresh := f.c.lastHello(id)
+		if id == t.Self {
+			h.Group, fresh = f.c.o.Group(), true
+		}
+		if !fresh || h.Led {
+			break
+		}
+		f.c.rest(retryEvery)
+	}
+	return waited
+}
+
+// checkUnserved answers UNSERVED. It returns nil if no client can have been served from some keys
+// since a state.
+func (c *Cluster) checkUnserved(q *question) error {
+	if q.Unserved == nil {
+		return errQuestion
+	}
+	if len(q.Unserved.Delivered) > 0 { // consumer groups are not in the change feed
+		var now []keyspace.StreamID
+		err := read(c.machine, func(s *keyspace.Space) {
+			view := c.machine.View(q.DB, c.machine.LogTime(), true)
+			now = view.LastDelivered(q.Args, q.Data)
+		})
+		if err == nil && !slices.Equal(now, q.Unserved.Delivered) {
+			return errServed
+		}
+		return err
+	}
+	removes := func(change *keyspace.Change) error {
+		if change.Removes() && change.Database == q.DB && slices.ContainsFunc(q.Args, func(key []byte) bool { return bytes.Equal(key, change.Key) }) {
+			return errServed
+		}
+		return nil
+	}
+	return c.machine.Beside(func(s *keyspace.Space) (err error) {
+		changes := keyspace.ChangeReader{Keys: true, Score: func(dst []byte, _ float64) []byte { return dst }}
+		for at, end := q.Unserved.Revision, s.Store.Revision(); err == nil; {
+			if at, err = changes.Read(s, mvcc.Revision{Main: at, Sub: math.MaxUint32}, changesAtOnce, sweptBytes, removes); at >= end {
+				break
+			}
+		}
+		return err
+	})
+}

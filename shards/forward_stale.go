@@ -1,0 +1,34 @@
+package shards
+
+import (
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// READONLY reads may be stale, but those of one connection never go back in time. A forwarded read
+// could, if it goes to another member than before, or to one that has not seen its slot leave and
+// return. In these cases the member first catches up with its leader.
+
+// readSource is where a client's reads of one shard came from.
+type readSource struct {
+	u          *upstream
+	mapVersion uint64 // Cluster.mapVersion when the member last caught up
+}
+
+// keepMonotonic returns when a member has all that the client may have seen elsewhere.
+func (f *Forwarder) keepMonotonic(t *slot.Table, id uint64, u *upstream, stale bool) error {
+	now := readSource{u, f.c.mapVersion.Load()}
+	last, used := f.sources[id]
+	if !used {
+		last = readSource{u, f.firstMapVersion}
+		f.sources[id] = last
+	}
+	if !stale || last == now {
+		return nil
+	}
+	_, _, err := f.c.askAt(u.address, askMax, "PING", &question{Cluster: t.Cluster, To: id, Sure: true})
+	if err != nil && !is(err, errQuestion) { // release 0.3.0 says that after it has caught up
+		return err
+	}
+	f.sources[id] = now
+	return nil
+}

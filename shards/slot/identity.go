@@ -1,0 +1,78 @@
+package slot
+
+import "slices"
+
+// Identity says which Raft group is a shard. A shard keeps its id for life, but a restore gives it
+// a new group. The zero value means that no replacement is recorded, and fits every group.
+type Identity struct {
+	Group      uint64 `json:"group,omitzero"`
+	Generation uint64 `json:"generation,omitzero"` // rises with each replacement, so the higher one is the newer fact
+}
+
+// Excludes reports whether a group that presents itself as other is not the shard.
+func (i Identity) Excludes(other Identity) bool {
+	return i.Generation > 0 && i.Group != other.Group && other.Generation <= i.Generation
+}
+
+// IdentityOf returns what the table records about a shard's group.
+func (t *Table) IdentityOf(shard uint64) Identity {
+	if s := t.Shard(shard); s != nil {
+		return s.Identity
+	}
+	return Identity{}
+}
+
+// OwnIdentity returns how the group that holds this table presents itself to other shards.
+func (t *Table) OwnIdentity(group uint64) Identity {
+	if recorded := t.IdentityOf(t.Self); recorded.Group == group {
+		return recorded
+	}
+	return Identity{Group: group}
+}
+
+// locate applies Locate. Each generation goes to one group only, so of two groups that rejoin at
+// the same time at most one succeeds.
+func (s *Shard) locate(c *Change) error {
+	if c.Generation > 0 {
+		if s.Excludes(c.Identity) || c.Generation < s.Generation {
+			return ErrOutdated
+		}
+		s.Identity = c.Identity
+	}
+	s.Addresses = c.Addresses
+	return nil
+}
+
+// learnIdentities takes over the replacements that another table records, with the addresses of the
+// new groups.
+func (t *Table) learnIdentities(other *Table) {
+	for _, s := range other.Shards {
+		if known := t.newerIn(&s); known != nil {
+			known.Identity, known.Addresses = s.Identity, s.Addresses
+		}
+	}
+}
+
+// newerIn returns this table's entry of a shard if s has a later generation, or else nil.
+func (t *Table) newerIn(s *Shard) *Shard {
+	if s.Generation == 0 {
+		return nil
+	}
+	if known := t.Shard(s.ID); known != nil && known.Generation < s.Generation {
+		return known
+	}
+	return nil
+}
+
+// WithoutIdentities returns the table as release 0.3.0 reads it.
+func (t *Table) WithoutIdentities() *Table {
+	if t == nil {
+		return nil
+	}
+	plain := *t
+	plain.Shards = slices.Clone(t.Shards)
+	for i := range plain.Shards {
+		plain.Shards[i].Identity = Identity{}
+	}
+	return &plain
+}

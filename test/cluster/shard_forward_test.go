@@ -1,0 +1,201 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/talk"
+)
+
+// shardOfThree returns a first shard of one node, and a second of three that has the slot of b.
+func shardOfThree(t *testing.T, args ...string) (front *Node, second *rig) {
+	first, second := form(t, 1, args...), form(t, 3)
+	front = first.Nodes[0]
+	first.expect(front, "OK", "RAFT", "SHARD", "ADD", second.Nodes[0].Addr())
+	second.moveTo(second.Nodes[0], "3300")
+	return front, second
+}
+
+// blockedAt returns the node at which so many clients are blocked.
+func (r *rig) blockedAt(count int) (at *Node) {
+	r.t.Helper()
+	talk.Until(r.t, strconv.Itoa(count)+" clients are blocked", func() bool {
+		return slices.ContainsFunc(r.Running(), func(n *Node) bool {
+			reply, _ := n.Do("INFO", "clients")
+			at = n
+			return strings.Contains(reply.Text, "blocked_clients:"+strconv.Itoa(count)+"\r")
+		})
+	})
+	return at
+}
+
+func TestForwardedToFrozenMember(t *testing.T) {
+	t.Parallel()
+	front, r := shardOfThree(t, "--write-timeout", "3000")
+	writer, reader, popper, follower := r.dialogue(front), r.dialogue(front), r.dialogue(front), r.dialogue(front)
+	writer.says("INCR b", "1")
+	reader.says("GET b", "1")
+	popper.says("BLPOP {b}l 0", "")
+	follower.says("XREAD BLOCK 0 STREAMS {b}s $", "")
+	frozen := r.blockedAt(2)
+	writer.says("INCR b", "2")
+	frozen.Pause()
+	reader.says("GET b", "")
+	writer.says("INCR b", "(TIMEOUT outcome unknown|3)") // a connection that was idle is tested first
+	r.untilContains(front, "1-1", "XADD", "{b}s", "1-1", "f", "v")
+	reader.says("", "[23]")
+	popper.says("", "TIMEOUT outcome unknown")
+	follower.says("", "<<{b}s <<1-1 <f v>>>>>")
+}
+
+func TestForwardedWaitsThroughFailover(t *testing.T) {
+	t.Parallel()
+	front, r := shardOfThree(t)
+	c, popper, follower, worker := r.dialogue(front), r.dialogue(front), r.dialogue(front), r.dialogue(front)
+	c.says("XGROUP CREATE {b}jobs g $ MKSTREAM", "OK")
+	popper.says("BLPOP {b}l 0", "")
+	follower.says("XREAD BLOCK 0 STREAMS {b}s $", "")
+	worker.says("XREADGROUP GROUP g w BLOCK 0 STREAMS {b}jobs >", "")
+	member := r.blockedAt(3)
+	c.says("SET b 1", "OK") // by its reply the member has sent its reports
+	member.Kill()
+	c = r.dialogue(front)
+	r.untilContains(front, "OK", "SET", "b", "2")
+	c.says("RPUSH {b}l x", "1", "XADD {b}s 1-1 f v", "1-1", "XADD {b}jobs 1-1 f v", "1-1")
+	popper.says("", "<{b}l x>")
+	follower.says("", "<<{b}s <<1-1 <f v>>>>>")
+	worker.says("", "<<{b}jobs <<1-1 <f v>>>>>")
+}
+
+// TestUnservedIsChecked: a pop is repeated after a crash only if nothing was taken from its key.
+func TestUnservedIsChecked(t *testing.T) {
+	t.Parallel()
+	front, r := shardOfThree(t)
+	popper := r.dialogue(front)
+	popper.says("BLPOP {b}l 0", "")
+	member := r.blockedAt(1)
+	front.Pause()
+	member.Kill()
+	other := r.Running()[0]
+	r.untilContains(other, "OK", "SET", "b", "1")
+	r.dialogue(other).says("RPUSH {b}l x y", "2", "LPOP {b}l", "x")
+	front.Resume()
+	popper.says("", "TIMEOUT outcome unknown", "LRANGE {b}l 0 -1", "<y>")
+}
+
+func TestBlockedKeepPositionThroughMove(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"no", "yes"} {
+		r, one, two := twoShards(t, "--cluster-enabled", mode)
+		var poppers []dialogue
+		for i := range 8 {
+			poppers = append(poppers, r.dialogue(one))
+			poppers[i].says("BLPOP {c}l 600", "")
+			r.blockedAt(i + 1)
+		}
+		follower := r.dialogue(one)
+		follower.says("XREAD BLOCK 0 STREAMS {c}s $", "")
+		r.blockedAt(9)
+		r.moveTo(two, "7365")
+		r.untilBlocked(two, "9")
+		r.dialogue(two).says("RPUSH {c}l 0 1 2 3 4 5 6 7", "8")
+		for i, popper := range poppers {
+			popper.says("", "<{c}l "+strconv.Itoa(i)+">")
+		}
+
+		// An entry is added while the forwarding node cannot send the command again.
+		r.dialogue(two).says("XADD {c}s 1-1 f v", "1-1")
+		follower.says("", "<<{c}s <<1-1 <f v>>>>>")
+		three := r.add()
+		r.must(three.Start())
+		r.expect(one, "OK", "RAFT", "SHARD", "ADD", three.Addr())
+		r.expect(one, "OK", "RAFT", "SHARD", "MOVE", "7365", three.Addr())
+		r.must(three.AwaitShards(3))
+		follower = r.dialogue(three)
+		follower.says("XREAD BLOCK 0 STREAMS {c}s $", "")
+		r.untilBlocked(three, "1")
+		r.expect(one, "OK", "RAFT", "SHARD", "MOVE", "7365", two.Addr())
+		r.untilBlocked(two, "1")
+		three.Pause()
+		r.expect(one, "OK", "RAFT", "SHARD", "MOVE", "7365", one.Addr())
+		r.untilBlocked(two, "0")
+		r.untilContains(one, "2-1", "XADD", "{c}s", "2-1", "f", "v")
+		three.Resume()
+		follower.says("", "<<{c}s <<2-1 <f v>>>>>")
+	}
+}
+
+func TestBlockedKeepTimeoutThroughMoves(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	one, two := r.add(), r.add()
+	r.must(errors.Join(one.Start(), two.Start()))
+	const timeout = 3 * time.Second
+	early, popper, follower := r.dialogue(one), r.dialogue(one), r.dialogue(one)
+	early.says("BLPOP {c}l 0", "") // before the group is a shard
+	r.blockedAt(1)
+	r.expect(one, "OK", "RAFT", "SHARD", "ADD", two.Addr())
+	began := time.Now()
+	popper.says("BLPOP {c}empty 3", "")
+	follower.says("XREAD BLOCK 3000 STREAMS {c}s $", "")
+	for i := 1; time.Since(began) < 2*timeout; i++ { // each move would begin the timeouts again
+		r.moveTo(r.Nodes[i%2], "7365")
+	}
+	for _, d := range []dialogue{popper, follower} {
+		asked := time.Now()
+		if d.says("", "nil"); time.Since(asked) > timeout/2 {
+			t.Errorf("a timeout of %s ends after %s", timeout, time.Since(began))
+		}
+	}
+	r.dialogue(one).says("RPUSH {c}l x", "1")
+	early.says("", "<{c}l x>")
+}
+
+func TestForwardedRepliesStayInStep(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	one, two := r.add(), r.add()
+	r.must(errors.Join(one.Start(), two.Start()))
+	c, early := r.dialogue(one), r.dialogue(one)
+	c.says("MSET {a}1 one {a}2 two", "OK", "ACL SETUSER ada on nopass ~* +@all -unwatch", "OK")
+	early.says("MULTI", "OK", "GET {a}1", "QUEUED", "SUBSCRIBE x y", "QUEUED")
+	c.says("RAFT SHARD ADD "+two.Addr(), "OK")
+	early.says("EXEC", "EXECABORT.*forwarded.*", "GET {a}2", "two")
+	for _, line := range []string{"SUNSUBSCRIBE {a}x {a}y", "SUNSUBSCRIBE", "UNSUBSCRIBE x y", "CLIENT REPLY OFF", "HELLO 3"} {
+		c.says("MULTI", "OK", "GET {a}1", "QUEUED", line, "ERR .*", "EXEC", "EXECABORT.*", "GET {a}2", "two")
+	}
+	c.says("AUTH ada x", "OK", "WATCH {a}1", "OK", "MULTI", "OK", "DISCARD", "OK", "SET {a}1 new", "OK", "MULTI", "OK", "GET {a}1", "QUEUED", "EXEC", "<new>")
+}
+
+// TestPipelinedTransactionIsRedirectedAsAWhole: clients such as rueidis follow MOVED only in place of QUEUED.
+func TestPipelinedTransactionIsRedirectedAsAWhole(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, "--cluster-enabled", "yes")
+	nodes := []*Node{two, one}
+	for move := range 10 {
+		from, to := nodes[move%2], nodes[1-move%2]
+		r.must(from.AwaitShards(2))
+		c := r.dialogue(from)
+		r.dialogue(to).says("RAFT SHARD MOVE 3300 "+to.Addr(), "")
+		for got := ""; !strings.Contains(got, "MOVED"); {
+			for _, line := range []string{"GET b", "MULTI", "PTTL b", "GET b", "EXEC"}[move/5:] {
+				c.Append(strings.Fields(line)...)
+			}
+			r.must(c.Flush())
+			var replies []string
+			for range 5 - move/5 {
+				reply, err := c.Read()
+				r.must(err)
+				replies = append(replies, flat(reply))
+			}
+			got = strings.Join(replies[len(replies)-2:], " ")
+			if got != "QUEUED <-1 2>" && !(strings.HasPrefix(got, "MOVED 3300 "+to.Addr()+" EXECABORT") || strings.HasPrefix(got, "TRYAGAIN")) {
+				t.Fatalf("move %d: %q", move, replies)
+			}
+		}
+	}
+}
