@@ -37,6 +37,9 @@ type cachingClient struct {
 }
 
 func useCache(tr *trial, h *history, c *client) {
+	if forwards(c.node) { // CLIENT TRACKING needs a cluster client
+		return
+	}
 	cc := &cachingClient{client: c, values: map[string]wire.Reply{}}
 	c.onPush = cc.invalidate
 	writes, own := c.id/voters%2 == 0, tr.key("cached", c.id%voters)

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -56,6 +57,8 @@ type trial struct {
 	moving sync.Mutex // held while the slot of the workloads is moved
 	trap   *trap      // reads the logs of all groups
 	source *trial     // the group that this one follows, or nil
+
+	unclaimed atomic.Pointer[cluster.Node] // see awaitClaim
 
 	round   int
 	stop    chan struct{} // of the round's clients
@@ -276,9 +279,6 @@ func (tr *trial) form() {
 	} else {
 		tr.Cleanup(tr.net.close)
 	}
-	if *sharded {
-		rig.Args = append(rig.Args, "--cluster-enabled", "yes")
-	}
 	tr.startGroup()
 }
 
@@ -343,7 +343,9 @@ func (tr *trial) addPlace(i int) error {
 		n.Args = []string{"--bind", n.Host, "--raft-bind", n.Host}
 	}
 	port, err := process.FreePort()
-	if !*sharded {
+	if *sharded {
+		n.Args = append(n.Args, slotArgs(i)...)
+	} else {
 		n.Args = append(n.Args, "--etcd-port", strconv.Itoa(port), "--etcd-progress-interval", "200")
 	}
 	return err

@@ -3,7 +3,7 @@
 // drifts, links delay, lose, double and reorder packets, clients are disconnected, the leadership moves, the past is compacted. A seed chooses them.
 //
 //	make chaos                                    a long run: DURATION, ROUND, INTERVAL, SEED, ONLY, WORK and FOLDER may be set
-//	make chaos SHARDS=true                        two groups, between which the keys move all the time
+//	make chaos SHARDS=true                        two groups, between which the keys move all the time; a third of the clients are forwarded
 //	make chaos REPLICA=true                       a full cache, and a replica group of it with readers
 //	go test ./test/chaos                          the short form, and histories with known faults for the checks
 //

@@ -56,6 +56,7 @@ func (h *history) add(o op) {
 
 // ask sends commands at once, records the last one's reply, and makes a client wait after a refusal.
 func (tr *trial) ask(h *history, c *client, kind string, commands ...[]string) op {
+	tr.awaitClaim(c)
 	o := op{kind: kind, client: c.id, args: commands[0], begin: tr.now()}
 	for _, more := range commands[1:] {
 		o.args = append(append(slices.Clip(o.args), ";"), more...)
@@ -63,6 +64,7 @@ func (tr *trial) ask(h *history, c *client, kind string, commands ...[]string) o
 	o.reply, o.result = c.do(commands...)
 	o.conn, o.end = c.conns, tr.now()
 	h.add(o)
+	tr.checkForwarded(c, o)
 	tr.follow(c)
 	if o.result != done {
 		tr.wait(20 * time.Millisecond)

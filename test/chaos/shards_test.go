@@ -3,7 +3,6 @@ package chaos
 import (
 	"errors"
 	"flag"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -62,7 +61,7 @@ func (tr *trial) fetch(tag, slot string) error {
 	asked := 0
 	return tr.until(startMax, func() error {
 		asked++
-		n := tr.voters()[asked%voters]
+		n := tr.voters()[asked%plainVoter] // a node that forwards would answer for the other shard
 		_, err := n.Do("EXISTS", tag)
 		if err != nil {
 			_, _ = n.Do("RAFT", "SHARD", "MOVE", slot, n.Addr()) // it is said again until it has worked
@@ -111,6 +110,10 @@ func shardFaults() []fault {
 		fault{"kill -9 the leaders of both shards", nothing, func(l *lane) error { return l.kill(l.leaders()...) }},
 		fault{"cut the shards apart", cuts, (*lane).cutShards},
 		fault{"restore a shard from an old backup", nothing, (*lane).restoreShard},
+		fault{"wipe a shard", nothing, (*lane).wipeShard},
+		fault{"replace a shard, whose old group comes back", nothing, (*lane).replaceShard},
+		fault{"re-address a shard", nothing, (*lane).readdressShard},
+		fault{"freeze the member that acts for a plain client", nothing, (*lane).freezeUpstream},
 	)
 }
 
@@ -131,39 +134,6 @@ func (l *lane) cutShards() (err error) {
 	}
 	l.some(3 * l.faultMax)
 	return err
-}
-
-// restoreShard replaces a group by a backup from when it had the keys. They have moved on since, so clients must not see their old values.
-func (l *lane) restoreShard() error {
-	l.shards[0].moving.Lock()
-	defer l.shards[0].moving.Unlock()
-	file, first, other := filepath.Join(l.dir, "backup"), l.rig.Nodes[0], l.shards[1-slices.Index(l.shards, l.trial)]
-	defer os.Remove(file)
-	insist := func(do func() error) func() error { return func() error { return l.until(startMax, do) } }
-	for _, step := range []func() error{
-		func() error { return l.fetch(movingTag, movingSlot) },
-		insist(func() error { return first.Backup(file) }),
-		insist(func() error {
-			err := errors.Join(other.fetch(movingTag, movingSlot), first.AwaitShards(2))
-			_, stays := other.rig.Nodes[0].Do("EXISTS", movingTag)
-			return errors.Join(err, stays)
-		}),
-		func() error { l.rig.Close(); return first.Restore(file) },
-		func() error { return first.Start() },
-		insist(func() error {
-			_, fault := first.Do("RAFT", "SHARD", "REJOIN")
-			if _, err := first.Do("EXISTS", l.tag); err != nil {
-				return errors.Join(fault, err)
-			}
-			return nil
-		}),
-		func() error { return errors.Join(l.join(l.rig.Nodes[1], first), l.join(l.rig.Nodes[2], first)) },
-	} {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	return l.rig.AwaitVoters(voters)
 }
 
 // checkErrors fails for errors that docs/guarantees.md and docs/shards.md do not name.
