@@ -149,7 +149,7 @@ func (f *Forwarder) try(t *slot.Table, id uint64, e *Errand) (v resp.Value, agai
 	if u.watches && !e.Watching { // the client has ended its watch here, by UNWATCH or DISCARD
 		commands, u.watches = slices.Concat([][][]byte{{[]byte("UNWATCH")}}, commands), false
 	}
-	dog := f.c.startWatchdog(u)
+	dog := f.c.startWatchdog(u, e)
 	replies, err := u.exchange(commands, e.Wait, dog)
 	silent := dog.stop()
 	if err != nil || silent || u.in.Buffered() > 0 { // bytes that nobody has asked for would be taken for the next reply

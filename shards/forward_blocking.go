@@ -91,7 +91,7 @@ func (w *Wait) limit(end time.Time) time.Time {
 
 // nextAttempt returns the arguments with the remaining timeout and the resolved ids.
 func (w *Wait) nextAttempt(args [][]byte) [][]byte {
-	if ids := w.Status.IDs; len(ids) > 0 && len(ids) < len(args) {
+	if ids := w.Status.IDs; len(ids) > 0 && len(ids) == len(w.Spec.WaitKeys(args)) {
 		args = slices.Concat(args[:len(args)-len(ids)], ids)
 	}
 	if !w.Deadline.IsZero() && (w.sent || w.waited()) {

@@ -28,6 +28,7 @@ type watchdog struct {
 	// reports is set once the member has sent a WaitStatus. It then sends one regularly, so an
 	// answer to PING does not excuse silence on the connection.
 	reports atomic.Bool
+	timeout time.Time // of a blocking read, which need not wait for a silent member any longer; or zero
 
 	// Only check uses these.
 	received int64
@@ -41,8 +42,11 @@ const (
 	watchdogExpired
 )
 
-func (c *Cluster) startWatchdog(u *upstream) *watchdog {
+func (c *Cluster) startWatchdog(u *upstream, e *Errand) *watchdog {
 	w := &watchdog{c: c, u: u, received: u.received.Load(), answered: time.Now()}
+	if e.Reads && e.Wait != nil {
+		w.timeout = e.Wait.Deadline
+	}
 	w.timer = time.AfterFunc(time.Hour, w.check) // check needs the field
 	w.timer.Reset(watchdogEvery)
 	return w
@@ -66,7 +70,8 @@ func (w *watchdog) check() {
 			w.answered, w.silence = at, 0
 		}
 	}
-	if w.silence < max(w.c.o.Writer.Timeout(), silenceMin) {
+	overdue := w.reports.Load() && w.silence > ReportEvery && !w.timeout.IsZero() && time.Since(w.timeout) > watchdogEvery
+	if !overdue && w.silence < max(w.c.o.Writer.Timeout(), silenceMin) {
 		w.timer.Reset(watchdogEvery)
 	} else if w.state.CompareAndSwap(0, watchdogExpired) {
 		w.u.close()

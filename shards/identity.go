@@ -128,17 +128,22 @@ func (c *Cluster) retire(by *slot.Shard) error {
 	return err
 }
 
-// noteSender remembers where the shard that asks says that its members are.
+// noteSender remembers where the shard that asks says that its members are. A node that starts asks
+// with Sure. It is greeted before it gets the answer, so that clients are sent there once it serves.
 func (c *Cluster) noteSender(t *slot.Table, q *question) {
 	if len(q.Addresses) == 0 || q.From == t.Self || t.Shard(q.From) == nil || c.expected(t, q.From).Excludes(q.Sender) {
 		return
 	}
+	missed := false
 	c.withPeer(q.From, func(p *peer) {
 		// Without a recorded identity, only the last answer tells which group the shard is.
 		if h := &p.hello; h.Table == nil || h.Table.Doubt || h.ID == q.Sender.Group || q.Sender.Generation > 0 {
-			p.announced = q.Addresses
+			p.announced, missed = q.Addresses, p.failed
 		}
 	})
+	if missed && q.Sure {
+		c.within(time.Now().Add(jobEvery), func() { _, _ = c.greet(q.From, false) })
+	}
 }
 
 // rumoredAddresses returns where a shard that does not answer may be now, according to itself and
@@ -158,7 +163,7 @@ func (c *Cluster) rumoredAddresses(id uint64) []string {
 // ones. It reports false if the address is not that of such a shard. It needs no third shard.
 func (c *Cluster) relocate(t *slot.Table, address string) (done bool, err error) {
 	missing := func(s slot.Shard) (is bool) {
-		c.withPeer(s.ID, func(p *peer) { is = s.ID != t.Self && (p.failed || p.asking) })
+		c.withPeer(s.ID, func(p *peer) { is = s.ID != t.Self && (p.failed || time.Since(p.heard) > helloEvery+helloMax) })
 		return is
 	}
 	if !slices.ContainsFunc(t.Shards, missing) { // a new group would log the key of the shards as a wrong password

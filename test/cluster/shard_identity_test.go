@@ -103,6 +103,7 @@ func TestShardIsDown(t *testing.T) {
 	r.dialogue(one).says("GET b", "CLUSTERDOWN.*", "GET a", "1", "CLUSTER INFO", ".*slots_ok:16383\r.*slots_fail:1\r.*",
 		"CONFIG SET cluster-require-full-coverage no", "OK", "CLUSTER INFO", ".*cluster_state:ok.*", "CONFIG SET cluster-require-full-coverage yes", "OK")
 	r.must(two.Start())
+	r.untilContains(one, "MOVED 3300 "+two.Addr(), "GET", "b")
 	r.untilContains(one, "cluster_state:ok", "CLUSTER", "INFO")
 }
 
