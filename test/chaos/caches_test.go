@@ -16,6 +16,10 @@ const (
 	pingMax    = time.Second     // a client empties its cache when it has had no reply for so long
 	cachePause = 40 * time.Millisecond
 
+	// Writes are rare, so that a reader mostly has all keys when its node is cut off. Otherwise it
+	// would wait for a GET, and drop its cache.
+	pingsOfWrite = 8
+
 	kindCached = "GET cached" // answered from the client's cache
 	// incrScript makes enough changes to run in the background with -large 3.
 	incrScript = "for i=1,4 do redis.call('RPUSH',KEYS[2],i) end redis.call('DEL',KEYS[2]) return redis.call('INCR',KEYS[1])"
@@ -46,9 +50,9 @@ func useCache(tr *trial, h *history, c *client) {
 	for ; tr.running(); tr.wait(cachePause) {
 		switch {
 		case !cc.ping(tr):
-		case writes:
+		case writes && c.rng.IntN(pingsOfWrite) == 0:
 			cc.write(tr, h, own)
-		default:
+		case !writes:
 			for i := range voters {
 				cc.read(tr, h, tr.key("cached", i), cc.lastPing)
 			}

@@ -139,7 +139,14 @@ func useLedger(tr *trial, h *history, c *client) {
 }
 
 // compareReplica waits until the replica group has the keys of the source.
-func compareReplica(tr *trial, _ *history, _ *client) {
+func compareReplica(tr *trial, h *history, _ *client) {
+	states := map[int64]bool{}
+	for _, o := range h.ops {
+		if o.kind == kindLedgerRead && o.ok() {
+			states[o.reply.Elems[0].Int] = true
+		}
+	}
+	tr.Logf("readers of the replica group have seen %d states", len(states))
 	source, replica := tr.voters()[0], tr.shards[1]
 	for _, from := range tr.voters()[:2] { // one of the two is a new address
 		if err := replica.replicate(from); err != nil {
