@@ -35,8 +35,6 @@ var (
 const (
 	voters   = 3
 	startMax = 5 * time.Minute // limit for things that take a moment; a run at the least priority spends much of it waiting
-
-	writeTimeout = "5000" // of the servers, in milliseconds
 )
 
 // trial is one run: a group, its clients, and the replies that they got.
@@ -259,7 +257,7 @@ func clip(text string) string {
 func (tr *trial) form() {
 	tr.Helper()
 	tr.makeFolder()
-	options := []string{"--write-timeout", writeTimeout, "--protected-mode", "no", "--history-max-age", "60s"}
+	options := []string{"--write-timeout", "5000", "--protected-mode", "no", "--history-max-age", "60s"}
 	if *few != "" {
 		options = append(options, "--large-request-changes", *few)
 	}

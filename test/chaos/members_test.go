@@ -24,7 +24,7 @@ func memberFaults() []fault {
 		{"add or remove a member", nothing, (*lane).changeMembers},
 		{"replace a member", nothing, (*lane).replace},
 		{"a snapshot is needed", minutes, (*lane).away},
-		{"a snapshot overtakes writes", minutesAndCuts, (*lane).overtakeWrites},
+		{"a snapshot overtakes a write", minutesAndCuts, (*lane).overtakeWrite},
 		{"the leader is cut off and told to remove the others", cuts, (*lane).mutiny},
 	}
 }
@@ -146,49 +146,47 @@ func (l *lane) truncateLog(n *cluster.Node) error {
 	})
 }
 
-// overtakeWrites sends a small and a large write to a node that hears nothing until it needs a snapshot.
-// That is how a client gets -APPLIED. A write with that reply must be there.
-func (l *lane) overtakeWrites() error {
+// overtakeWrite sends a small or a large write to a node that hears nothing until it needs a snapshot.
+// That is how a client gets -APPLIED, and then the write must be there. It uses the fourth node, where
+// the write does not have to wait for a batch of other clients.
+func (l *lane) overtakeWrite() error {
 	if l.source != nil {
 		l = &lane{trial: l.source, rng: l.rng}
 	}
-	n := l.other(l.leader())
+	n := l.rig.Nodes[voters]
+	if n.Srv == nil {
+		if err := l.join(n, l.any()); err != nil {
+			return err
+		}
+	}
 	insist := func(args ...string) (r wire.Reply, err error) {
 		err = l.until(startMax, func() error { r, err = n.Do(args...); return err })
 		return r, err
 	}
-	sizes := []int64{1, 25_000}
-	key := func(i int) string { return fmt.Sprint(l.tag, "overtaken:", l.now().Milliseconds(), ":", i) }
-	keys, conns := []string{key(0), key(1)}, make([]*wire.Conn, len(sizes))
+	key, items := fmt.Sprint(l.tag, "overtaken:", l.now().Milliseconds()), []int64{1, 25_000}[l.rng.IntN(2)]
 	_, err := insist("CONFIG", "SET", "write-timeout", strconv.FormatInt(startMax.Milliseconds(), 10))
-	for i := 0; i < len(conns) && err == nil; i++ {
-		if conns[i], err = wire.Dial(n.Addr(), startMax); err == nil {
-			defer conns[i].Close()
-			conns[i].Append("EVAL", "for i=1,ARGV[1] do redis.call('RPUSH',KEYS[1],i) end", "1", keys[i], strconv.FormatInt(sizes[i], 10))
-		}
+	if _, err2 := insist("SET", l.tag+"settled", n.Name); err != nil || err2 != nil {
+		return errors.Join(err, err2)
 	}
+	c, err := wire.Dial(n.Addr(), startMax)
 	if err != nil {
 		return err
 	}
+	defer c.Close()
+	c.Append("EVAL", "for i=1,ARGV[1] do redis.call('RPUSH',KEYS[1],i) end return 1", "1", key, strconv.FormatInt(items, 10))
 	err = l.cutOff(false, true, n)
-	for _, c := range conns {
-		_ = c.Flush() // the other lane may have closed it; then the outcome is unknown
-	}
+	_ = c.Flush() // if the connection has ended, the outcome is unknown
 	err = errors.Join(err, l.truncateLog(n))
 	l.net.heal()
-	for i, c := range conns {
-		c.Deadline(time.Now().Add(2 * startMax))
-		r, lost := c.Read()
-		length, fault := insist("LLEN", keys[i])
-		l.Logf("          %d items: %s", sizes[i], r)
-		if lost == nil && fault == nil && (r.Err() == nil || errorOutcome(r.Text) == applied) && length.Int != sizes[i] {
-			fault = fmt.Errorf("the reply to a write of %d items was %s, and the list has %d", sizes[i], r, length.Int)
-		}
-		err = errors.Join(err, fault)
+	c.Deadline(time.Now().Add(2 * startMax))
+	r, lost := c.Read()
+	l.Logf("          a write of %d items: %s", items, r)
+	length, err2 := insist("LLEN", key)
+	if lost == nil && err2 == nil && (r.Err() == nil || errorOutcome(r.Text) == applied) && length.Int != items {
+		err2 = fmt.Errorf("the reply to a write of %d items was %s, and the list has %d", items, r, length.Int)
 	}
-	_, fault := insist("DEL", keys[0], keys[1])
-	_, fault2 := insist("CONFIG", "SET", "write-timeout", writeTimeout)
-	return errors.Join(err, fault, fault2)
+	_, err3 := insist("DEL", key)
+	return errors.Join(err, err2, err3, l.removeExtra())
 }
 
 func (l *lane) applied(n *cluster.Node) int {
