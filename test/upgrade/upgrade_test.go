@@ -51,6 +51,7 @@ func TestUpgrade(t *testing.T) {
 	g.lead(a)
 	g.sendEverything(c)
 	g.sendChanged(c)
+	g.sendCosts(c)
 	g.killUnderWrites(c, g.new, a)
 
 	g.stage("one new member, which leads")
