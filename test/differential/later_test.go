@@ -51,7 +51,7 @@ var laterDifferences = []difference{
 	{of: later, row: "numbers between a script and its commands", why: "scripts that pass such numbers or read scores are not sent", avoids: func(args []string) bool {
 		return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && otherNotation.MatchString(a) })
 	}},
-	{of: redis8, row: "a wrong password in a pipeline", why: "AUTH is not sent", avoids: func(args []string) bool { return has(args, "AUTH") }},
+	{of: redis74 | redis8, row: "a wrong password in a pipeline", why: "AUTH is not sent", avoids: func(args []string) bool { return has(args, "AUTH") }},
 	{of: redis8, row: "options of streams that Redis 8 refuses", why: "no option is sent twice", avoids: func(args []string) bool {
 		return named(args, "XCFGSET") && len(args) > 6
 	}},
