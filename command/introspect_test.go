@@ -143,6 +143,9 @@ func TestInfoLikeRedis(t *testing.T) {
 			continue
 		}
 		got := nodeOf(t, InfoOf(table, [][]byte{[]byte(s.Name)})).list[0]
+		if flags := &want.list[2]; s.Flags&NoScriptIn70 != 0 { // Redis 7.4 allows it in scripts
+			flags.list = slices.DeleteFunc(flags.list, func(flag node) bool { return flag.text == "noscript" })
+		}
 		_, differs := infoDiffers[name]
 		same := true
 		for i, element := range elements {

@@ -67,6 +67,17 @@ func TestClientThatOffersBothProtocols(t *testing.T) {
 		unframe(long.Body, &pb.WatchResponse{})
 	}
 
+	// The server can end a stream whose client still has its side open.
+	body, requests := io.Pipe()
+	defer requests.Close()
+	go requests.Write(frame(create))
+	open := call(pb.Watch_Watch_FullMethodName, body)
+	unframe(open.Body, &pb.WatchResponse{})
+	n.Want("CONFIG SET requirepass secret", "OK")
+	n.Want("SET "+string(create.GetCreateRequest().Key)+" v", "OK")
+	must(io.ReadAll(open.Body))
+	n.is(open.Trailer.Get("Grpc-Message"), "etcdserver: user name is empty")
+
 	old := &http.Client{Transport: &http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true}}
 	r := must(old.Get("https://" + n.address + "/health"))
 	r.Body.Close()

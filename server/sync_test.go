@@ -112,6 +112,9 @@ func walk(t *testing.T, c *wire.Conn) (lines []string) {
 			if encoding == "raw" { // what is short and was appended to is not, when it has been loaded
 				encoding = "embstr"
 			}
+			if in70 := map[rdb.Type]string{rdb.List: "quicklist", rdb.Set: "hashtable"}[v.Type]; in70 != "" && encoding == "listpack" {
+				encoding = in70 // Redis 7.0 keeps neither in a listpack
+			}
 			lines = append(lines, keyLine(db, []byte(key.Text), max(deadline, 0), v)+" "+encoding)
 		}
 	}
