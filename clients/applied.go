@@ -38,6 +38,11 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.Held = func(job uint64, keys []mvcc.Seen, held bool) {
 		svc.holds.Set(job, keys, held && !svc.node.Loading.Load()) // the jobs in the log of a node that starts are mostly over
 	}
+	o.HeldDatabase = func(job uint64, db uint32) {
+		if !svc.node.Loading.Load() {
+			svc.holds.SetDatabase(job, db)
+		}
+	}
 	return o
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
@@ -68,7 +69,7 @@ func (s *Session) block(e *entry, args [][]byte) {
 	b := s.newWaiter(e, args)
 	b.least, b.most = e.Takes(b.args)
 	b.group, b.claims = string(e.ReadsFor(b.args)), e.Claims(b.args)
-	b.trial = e.large.Way(e.Spec, args, s.svc.limits.Load().Few) == large.Trial && s.mayDraft()
+	b.trial = e.large.Way(e.Spec, args, s.svc.limits.Load().Few) == large.Trial && s.svc.hasSemantics(keyspace.SemanticsOfDrafts)
 	if b.peeks() {
 		b.peek()
 		return
@@ -103,7 +104,8 @@ func (l *loop) stageTry(b *waiter, args [][]byte, again bool) {
 		l.beginTrial()
 	}
 	l.stage.body = sm.AppendCommand(l.stage.body, b.db, args)
-	l.stageOp(sm.OpRequest, b, b.proto).Again = again
+	op := l.stageOp(sm.OpRequest, b, b.proto)
+	op.Again, op.Trial = again, b.trial
 }
 
 // stageTries adds the tries of clients to the writes of this loop. A command that is tried may itself add elements to a key, as BLMOVE does.
@@ -169,7 +171,7 @@ func (b *waiter) tried(op *sm.LocalOp, reply []byte, fault resp.Value) {
 	case op.Large != nil && b.triedLarge(op, fault):
 	case b.done:
 	case !fault.IsNone():
-		b.finish(fault.Append(nil, b.proto), 0, false)
+		b.finish(failureOf(op, fault).Append(nil, b.proto), 0, false)
 	case op.Long != nil:
 		b.finishLong(op)
 	case !op.Blocked:

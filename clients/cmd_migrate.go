@@ -215,7 +215,7 @@ func (s *Session) dump(db uint32, key []byte) (d dumped, fault resp.Value) {
 		d.payload, _ = view.Dump(key)
 		return resp.OK()
 	}
-	if reply := s.svc.readSlowly(&op, resp.RESP2); reply[0][0] == '-' {
+	if reply := s.svc.readSlowly(&op, resp.RESP2, nil); reply[0][0] == '-' {
 		return d, resp.Raw(reply[0])
 	}
 	return d, resp.None

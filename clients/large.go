@@ -12,17 +12,10 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file leads a session's large writes to package large. A write that may be undone and repeated must be the session's only command in
-// flight, or later ones would overtake it. That costs nothing if the client waits for the reply anyway. A pipeline is interrupted only for a write
-// that is likely to be large.
+// This file leads a session's large writes to package large. A write that may be undone and
+// repeated is the session's last command in flight, or begins a chain (chain.go).
 
 const (
-	// doubtTime is for how long a session's pipelines are not interrupted again after that was done for a write that proved small.
-	doubtTime = time.Second
-	// sizeWaitGap is the least time between two waits of a loop to learn the size of a key. Busy pipelines would be slower otherwise.
-	sizeWaitGap = 5 * time.Millisecond
-	// keysWarned is the number of keys above which a write takes some 20 ms in apply.
-	keysWarned = 20_000
 	// pausePoll is how often a job that is ready looks whether CLIENT PAUSE has ended.
 	pausePoll = 10 * time.Millisecond
 	// argsShownMax is how many arguments of a large command are kept for the slow log.
@@ -32,12 +25,11 @@ const (
 // largeState is a session's part in large writes.
 type largeState struct {
 	way    large.Way // of the command that is being dispatched
-	last   bool      // the client has sent nothing behind that command
 	alone  bool      // the session stays parked until no write is pending
 	held   bool      // it stays parked until another session's job ends
 	passes bool      // it has waited for one job, and does not wait for the next
-	doubts int64     // monotonic nanoseconds: see doubtTime
 	job    *largeJob
+	chain  chain
 }
 
 // waits reports whether a parked session has to stay so.
@@ -59,6 +51,9 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	st, few := &s.large, s.svc.limits.Load().Few
 	passes := st.passes
 	st.way, st.passes = 0, false
+	if st.chain.open && (e.Flags&command.Blocking != 0 && s.multi == nil || s.chainIsFull()) {
+		return true
+	}
 	var ops []queued
 	switch {
 	case s.multi == nil && e.Write != nil && (e.large != 0 || max(len(args), s.loop.parsed/large.BytesOfString) > few || s.svc.holds.Any()):
@@ -75,100 +70,81 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 		return true
 	}
 	way := s.wayOf(ops, few)
-	if way == 0 || e.Flags&command.Blocking != 0 && e.Waits(args) { // see waiter.trial
+	if way == 0 || e.Flags&command.Blocking != 0 && e.Waits(args) || !s.svc.hasSemantics(keyspace.SemanticsOfDrafts) { // see waiter.trial
 		return false
 	}
-	pipelined := way == large.Trial && (s.pendingWrites > 0 || !st.last)
-	if pipelined && !s.likelyLarge(ops, few) || !s.mayDraft() {
+	if way == large.Trial && st.chain.mayGoOn && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) { // not all members know chains
 		return false
 	}
-	if st.alone = s.pendingWrites > 0; st.alone {
+	if st.alone = way == large.Beside && s.pendingWrites > 0; st.alone {
 		return true
-	}
-	if pipelined {
-		st.doubts = s.svc.mono() + int64(doubtTime)
-		for _, q := range ops {
-			if q.entry.large == large.Script {
-				s.svc.large.Scripts.Trust(q.args[1])
-			}
-		}
 	}
 	st.way = way
 	return false
 }
 
-// mayDraft reports whether the group would take the drafts of the session's writes.
-func (s *Session) mayDraft() bool {
-	return s.refusal().IsNone() && s.svc.machine.Semantics() >= uint64(keyspace.SemanticsOfDrafts)
+// HoldsDatabase reports whether writers of a database have to wait for a background request.
+func (svc *Service) HoldsDatabase(db uint32) bool { return svc.holds.HasDatabase(db) }
+
+func (svc *Service) hasSemantics(version keyspace.Semantics) bool {
+	return svc.machine.Semantics() >= uint64(version)
 }
 
-// delayed reports whether a command writes and names a key that a job holds. Then the session is resumed when that job ends.
+// delayed reports whether a command writes to a key or a database that a job holds. Then the
+// session is resumed when that job ends.
 func (s *Session) delayed(q queued) bool {
+	e, holds := q.entry, &s.svc.holds
+	if e.Write == nil || e.name == "lease|keepalive" { // the lease would expire meanwhile
+		return false
+	}
 	wake := func() {
 		s.loop.post(func() {
 			s.large.held, s.large.passes = false, true
 			s.loop.touch(s)
 		})
 	}
-	return q.entry.Write != nil && slices.ContainsFunc(q.entry.Keys.Positions(nil, q.args), func(at int) bool { return s.svc.holds.Delays(s.db, q.args[at], wake) })
+	return (e.Writes() || e.RunsScript()) && holds.DelaysDatabase(s.db, wake) ||
+		slices.ContainsFunc(e.Keys.Positions(nil, q.args), func(at int) bool { return holds.Delays(s.db, q.args[at], wake) })
 }
 
 // wayOf returns the way of a command or a transaction, as far as the arguments tell it.
 func (s *Session) wayOf(ops []queued, few int) (way large.Way) {
+	if few == large.Never {
+		return 0
+	}
+	size := s.loop.parsed
+	if s.multi != nil {
+		way, size = s.wayOfBlock(ops, few), s.multi.bytes
+	}
 	for _, q := range ops {
 		way = max(way, q.entry.large.Way(q.entry.Spec, q.args, few))
 		if large.BringsLongString(q.entry.Spec, q.args, few) && !s.svc.writer.Evicts() { // only the usual way makes room for it
 			way = large.Beside
 		}
 	}
-	if len(ops) > few {
+	if size/large.BytesOfRequest > few && !s.svc.writer.Evicts() {
 		way = large.Beside
 	}
 	return way
 }
 
-// likelyLarge reports whether a script is new or was large before, or whether the keys of another command are.
-func (s *Session) likelyLarge(ops []queued, few int) bool {
+// wayOfBlock returns the way that a transaction takes at least.
+func (s *Session) wayOfBlock(ops []queued, few int) large.Way {
+	slow, slowMax := 0, large.SlowReadsMax
+	if s.svc.limits.Load().StepsAreSet { // they count for the whole block
+		slowMax = 1
+	}
 	for _, q := range ops {
-		switch kind := q.entry.large; {
-		case kind == large.Script && s.svc.large.Scripts.Trusted(q.args[1]), kind.Way(q.entry.Spec, q.args, few) == 0:
-		case s.svc.mono() < s.large.doubts:
-			return false
-		case kind == large.Script || kind.Elements(s.svc.machine, s.db, q.entry.Spec, q.args, s.loop.mayWaitForSize) > few:
-			return true
+		if e := q.entry; e.Read != nil && e.Write == nil && e.Flags&command.Fast == 0 {
+			if slow++; slow > slowMax || large.MayExceedLimits(e.Spec, q.args, few) {
+				return large.Beside
+			}
 		}
 	}
-	return false
-}
-
-// mayWaitForSize lets the loop wait for the store's lock once in sizeWaitGap.
-func (l *loop) mayWaitForSize() bool {
-	now := l.svc.mono()
-	if now < l.sizeWaitAt {
-		return false
+	if len(ops) > few {
+		return large.Beside
 	}
-	l.sizeWaitAt = now + int64(sizeWaitGap)
-	return true
-}
-
-// warnOfKeys tells the operator about a write that names so many keys that all clients will notice it.
-func (s *Session) warnOfKeys(e *entry, args [][]byte) {
-	l, now := s.loop, s.svc.mono()
-	if len(args) <= keysWarned || now < l.keysWarnAt {
-		return
-	}
-	if keys := len(e.Keys.Positions(nil, args)); keys > keysWarned {
-		l.keysWarnAt = now + int64(time.Minute)
-		s.svc.log.Warn("A write names very many keys, and all clients wait for it. Send fewer in each command", "command", e.name, "keys", keys, "client", s.info.id)
-	}
-}
-
-// beginRequest stages what goes in front of a command or a transaction.
-func (s *Session) beginRequest() {
-	if s.loop.credit(s); s.large.way == large.Trial {
-		s.loop.beginTrial()
-		s.parked, s.large.alone = true, true
-	}
+	return large.Trial
 }
 
 func (l *loop) beginTrial() {
@@ -197,13 +173,13 @@ func (s *Session) startJob(job sm.Job) {
 	dropped := max(len(op.Args)-argsShownMax, 0)
 	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
 	j := &largeJob{s: s, op: op, dropped: dropped, start: s.svc.mono(), ended: make(chan bool, 1)}
-	s.parked, s.large.alone, s.large.job, s.large.doubts = true, true, j, 0
+	s.parked, s.large.alone, s.large.job = true, true, j
 	job.Op, job.Few = op, s.svc.limits.Load().Few
 	s.loop.post(func() { s.svc.large.Start(job, j) }) // when the loop is done with the arguments
 }
 
 // Propose implements large.Client.
-func (j *largeJob) Propose(request []byte, with *sm.Large) bool {
+func (j *largeJob) Propose(request []byte, with *sm.Large, trial bool) bool {
 	s, l := j.s, j.s.loop
 	for s.svc.pause.active() && s.svc.life.Err() == nil {
 		time.Sleep(pausePoll)
@@ -216,7 +192,7 @@ func (j *largeJob) Propose(request []byte, with *sm.Large) bool {
 		l.stage.body = append(l.stage.body, request...)
 		op := l.stageOp(sm.OpRequest, nil, 0)
 		*op = j.op
-		op.Large = with
+		op.Large, op.Trial, op.Chained = with, trial, false
 	})
 	select {
 	case answered := <-j.ended:
@@ -239,11 +215,13 @@ func (j *largeJob) Refuse(reply []byte) {
 	})
 }
 
-// deliverLarge takes the outcome of a trial that was undone, or of a job's proposal.
+// deliverLarge takes the outcome of a trial that was undone, of an op that was skipped, or of a job's proposal.
 func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
 	j, with := s.large.job, op.Large
 	op.Large = nil
 	switch undone := d.err.IsNone() && with.Undone; {
+	case undone && with.Skipped:
+		s.keepSkipped(op, with.Request)
 	case j == nil && undone:
 		s.startJob(sm.Job{Request: with.Request, Op: *op})
 	case j == nil:
@@ -258,6 +236,7 @@ func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *delivery, mute b
 
 func (j *largeJob) answer(op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
 	s := j.s
+	defer s.stageSkipped()
 	if op.Spec == nil {
 		s.large.job = nil
 		s.loop.deliverTo(s, op, reply, d, mute)

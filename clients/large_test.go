@@ -147,7 +147,8 @@ func TestScriptThatHasWrittenIsKilled(t *testing.T) {
 func TestLargeThatCannotForkRunsInApply(t *testing.T) {
 	n := startForking(t)
 	c := n.dial(t)
-	c.Want(`EVAL "for i=1,9 do redis.call('INCR','n') end return #redis.call('KEYS','*')" 0`, "(integer) 1")
+	c.Say("LEASE GRANT 100000 ID 7")
+	c.Want(`EVAL "for i=1,9 do redis.call('INCR','n') end return redis.call('SET','k','v','LEASE',7)" 0`, "OK")
 	c.Want("GET n", `"9"`)
 	if got := n.large.InApply.Load(); got != 1 {
 		t.Errorf("%d requests ran in apply, want 1", got)
@@ -217,7 +218,7 @@ func TestLargeTriesOfBlockingCommands(t *testing.T) {
 	c.Say("RENAME from l")
 	hears("l " + strings.Repeat(item+" ", 5) + "c")
 	hears("PONG")
-	n.ranBeside(t, 2)
+	n.ranBeside(t, 7) // with the five long pushes
 
 	c.Say("XGROUP CREATE x g 0 MKSTREAM")
 	w.sendAll("XREADGROUP GROUP g c BLOCK 0 STREAMS x >")
@@ -226,13 +227,13 @@ func TestLargeTriesOfBlockingCommands(t *testing.T) {
 	if r, err := w.Read(); err != nil || strings.Count(talk.Plain(r), "f v") != 30 {
 		t.Fatalf("%s, %v", talk.Plain(r), err)
 	}
-	n.ranBeside(t, 3)
+	n.ranBeside(t, 9)
 
 	// To search the pending entries is large, though none is idle. Then the result registers the client.
 	w.sendAll("SET pending write", "XREADGROUP GROUP g d CLAIM 999999 BLOCK 0 STREAMS x >")
 	w.Next()
 	waits()
-	n.ranBeside(t, 4)
+	n.ranBeside(t, 10)
 	c.Say("XADD x 31 f v")
 	hears("x 31-0 f v 0 0")
 }
@@ -311,18 +312,6 @@ func TestLongCommandsKeepTheirArguments(t *testing.T) {
 			t.Fatalf("%d are members", strings.Count(got, "1"))
 		}
 		c.Next()
-	}
-}
-
-func TestLogWarnsOfVeryManyKeys(t *testing.T) {
-	var log talk.Log
-	c := startNodeLogging(t, &log).dial(t)
-	for _, keys := range []int{keysWarned, keysWarned + 1, keysWarned + 2} {
-		c.Say("SET k 1")
-		c.Want("DEL"+strings.Repeat(" k", keys), "(integer) 1")
-	}
-	if text := log.String(); strings.Count(text, "very many keys") != 1 || !strings.Contains(text, "command=del keys=20001") {
-		t.Errorf("the log has %s", text)
 	}
 }
 

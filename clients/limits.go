@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -20,6 +21,8 @@ type limits struct {
 	Few     int   // large-request-changes
 	Output  conf.OutputLimit
 	PubSub  conf.OutputLimit // replaces Output for clients with a subscription
+
+	StepsAreSet bool // request-steps-max is not 0
 }
 
 // refusal returns the guard's refusal. If there is none, it refuses the present command if waitsForRoom found no memory for it.
@@ -42,6 +45,8 @@ func (svc *Service) applyConf([]string) {
 		Few:     int(cmp.Or(view.Int("large-request-changes"), large.Never)),
 		Output:  view.OutputLimit("normal"),
 		PubSub:  view.OutputLimit("pubsub"),
+
+		StepsAreSet: view.Int("request-steps-max") > 0,
 	})
 	svc.stats.Slow.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
 	svc.largeRequests.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
@@ -50,7 +55,7 @@ func (svc *Service) applyConf([]string) {
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.histograms.Store(view.Bool("latency-tracking"))
-	svc.scripts.limit(svc.memory, view.Bytes("script-memory-max"))
+	svc.scripts.limit(svc.memory, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))
 }
 

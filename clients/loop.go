@@ -38,8 +38,6 @@ type loop struct {
 	askedAt      int64      // monotonic, when the last of them was asked for
 	free         []*readTurn
 	stage        stage
-	sizeWaitAt   int64  // monotonic: see mayWaitForSize
-	keysWarnAt   int64  // monotonic: see warnOfKeys
 	last         *entry // the command that was looked up last,
 	lastName     []byte // and what its client called it
 	parsed       int    // bytes of the request that is being dispatched

@@ -84,7 +84,7 @@ func (s *Session) endedBy(args [][]byte, fault resp.Value) resp.Value {
 		return fault
 	}
 	s.endMulti()
-	return resp.Error("EXECABORT Transaction discarded because of: " + strings.TrimPrefix(string(fault.Text()), "ERR "))
+	return command.ExecAbort(fault)
 }
 
 // queue adds a command to the transaction and replies.
@@ -169,11 +169,12 @@ type execution struct {
 type executed struct {
 	ops   []queued
 	bytes int
-	waits bool   // the session waits for the reply: if a watched key has changed, SELECT is undone
+	waits bool   // the session waits for the reply: if the transaction has no effect, SELECT is undone
 	db    uint32 // database selected before EXEC
 }
 
 // goOn runs the session commands of the transaction until one has to wait. When all are done, it stages the request.
+// It returns None, unless the transaction is aborted.
 func (s *Session) goOn() resp.Value {
 	x := s.exec
 	for ; x.next < len(x.queued); x.next++ {
@@ -188,8 +189,9 @@ func (s *Session) goOn() resp.Value {
 		}
 		start := s.svc.mono()
 		if !x.costs.admits(q.entry, start) {
-			x.ops[x.next].Raw = errSlots.Append([]byte{}, s.proto)
-			continue
+			s.exec, s.executing = nil, s.executing-x.bytes
+			s.selects(x.db)
+			return command.ExecAbort(errSlots)
 		}
 		v := s.guarded(q.entry, q.args)
 		if s.waiting {
@@ -202,7 +204,7 @@ func (s *Session) goOn() resp.Value {
 		x.costs.loop += s.svc.mono() - start
 	}
 	s.exec = nil
-	s.waiting = s.db != x.db && len(x.guards) > 0
+	s.waiting = s.db != x.db
 	s.executed = append(s.executed, executed{x.queued, x.bytes, s.waiting, x.db})
 	if s.large.way == large.Beside || s.pendingReads > 0 {
 		s.payQueued(queuedReply)
@@ -216,7 +218,7 @@ func (s *Session) goOn() resp.Value {
 	s.stageQueued()
 	s.beginRequest()
 	s.loop.stage.body = sm.AppendMulti(s.loop.stage.body, x.guards, x.ops)
-	op := s.loop.stageOp(sm.OpRequest, s.owner(), s.proto)
+	op := s.endRequest()
 	op.Ready, op.Patient = slots(x.ops), true
 	s.keepsOp(op)
 	s.loop.stage.claim = s.svc.writer.Claim(s.loop.stage.claim, x.growth)
@@ -233,7 +235,7 @@ func (s *Session) slotDone(v resp.Value) {
 	x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
 	x.costs.bytes += len(x.ops[x.next].Raw)
 	x.next++
-	s.goOn()
+	s.reply(s.goOn())
 }
 
 // refuseTransaction repeats the checks whose result may have changed since the commands were queued: whether writes are
@@ -241,13 +243,13 @@ func (s *Session) slotDone(v resp.Value) {
 func (s *Session) refuseTransaction(m *multi) resp.Value {
 	for _, q := range m.ops {
 		if q.entry.Write != nil && s.svc.writer.Batcher.Busy() {
-			return resp.Error("EXECABORT Transaction discarded because of: " + string(commit.Busy.Text()))
+			return command.ExecAbort(commit.Busy)
 		}
 		if q.entry.Flags&command.DenyOOM == 0 {
 			continue
 		}
 		if r := s.refusal(); !r.IsNone() {
-			return resp.Error("EXECABORT Transaction discarded because of: " + string(r.Text()))
+			return command.ExecAbort(r)
 		}
 	}
 	return resp.None

@@ -100,21 +100,21 @@ func (svc *Service) answerSlowly(op *readOp) [][]byte {
 	if op.ready {
 		return [][]byte{op.raw}
 	}
+	var reply [][]byte
 	if e := op.entry; e != nil && e.Group == "scripting" && e.Keys.Counted > 0 {
-		if turn := svc.scripts.begin(); turn != nil {
-			svc.pool.Aside(func() { <-turn })
-		}
-		defer svc.scripts.end()
+		reply = svc.readByScript(op)
+	} else {
+		reply = svc.readSlowly(op, op.s.protoOf(op), nil)
 	}
-	reply := svc.readSlowly(op, op.s.protoOf(op))
 	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.mute {
 		svc.stats.ErrorReply(first[1:])
 	}
 	return reply
 }
 
-func (svc *Service) readSlowly(op *readOp, p resp.Protocol) [][]byte {
-	var call command.ReadCall
+// readSlowly runs a read. timed is nil unless that is a script.
+func (svc *Service) readSlowly(op *readOp, p resp.Protocol, timed *command.TimedScript) [][]byte {
+	call := command.ReadCall{Timed: timed}
 	if op.past || op.kept != nil || op.late != (sm.Place{}) {
 		return svc.readPast(op, &call, p)
 	}
@@ -192,11 +192,6 @@ func (svc *Service) readPast(op *readOp, call *command.ReadCall, p resp.Protocol
 	v := op.answerAlone(svc, call, &view)
 	var reply [][]byte
 	view.Apart(func() { reply = v.Pieces(p) })
-	if shared := view.SharedBudget(); shared != nil {
-		for _, piece := range reply {
-			shared.Sent(len(piece))
-		}
-	}
 	view.Release()
 	return reply
 }

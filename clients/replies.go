@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -121,7 +122,7 @@ func (l *loop) passLongReply(s *Session, op *sm.LocalOp, reply []byte, d *delive
 
 func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
 	if !d.err.IsNone() {
-		reply = d.err.Append(nil, s.proto)
+		reply = failureOf(op, d.err).Append(nil, s.proto)
 		if op.Kind == sm.OpReply {
 			reply = op.Ready[0]
 		}
@@ -139,6 +140,15 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 		s.svc.stats.ErrorReply(reply[1:])
 	}
 	s.takeReply(reply, op.Rev, mute)
+}
+
+// failureOf returns the reply to an op whose batch has failed. That a batch was applied does not
+// tell whether an op in it was undone or skipped.
+func failureOf(op *sm.LocalOp, err resp.Value) resp.Value {
+	if (op.Trial || op.Chained) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
+		return commit.OutcomeUnknown
+	}
+	return err
 }
 
 // takeReply takes one reply of a batch. It keeps a long one without a copy.

@@ -1,6 +1,13 @@
 package clients
 
-import "sync"
+import (
+	"sync"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/large"
+)
 
 // Each script may hold script-memory-max, and the pool runs many reads at once. So a node with little memory runs fewer scripts that only
 // read, and the others wait for their turn.
@@ -15,6 +22,35 @@ type scriptTurns struct {
 	most    int // 0 is any number
 	running int
 	waiting []chan struct{} // oldest first
+
+	big sync.Mutex // held by the one script that has more than the default memory
+}
+
+// readByScript runs a read-only script in its turn. While script-memory-max is 0, a script that
+// exceeds the default runs again with more memory, one at a time. It runs on the pool.
+func (svc *Service) readByScript(op *readOp) [][]byte {
+	if turn := svc.scripts.begin(); turn != nil {
+		svc.pool.Aside(func() { <-turn })
+	}
+	defer svc.scripts.end()
+	var began time.Time // at the first call of Overdue, which most scripts never make
+	timed := command.TimedScript{Overdue: func() error {
+		if began.IsZero() {
+			began = time.Now()
+		}
+		if limit := large.TimeLimit(svc.conf.View()); time.Since(began) > limit || svc.life.Err() != nil {
+			return command.TooLong(limit.Milliseconds())
+		}
+		return nil
+	}}
+	reply := svc.readSlowly(op, op.s.protoOf(op), &timed)
+	timed.Bytes = large.ScriptBytesMax(svc.memory)
+	if !timed.NeedsMemory || timed.Bytes <= keyspace.DefaultScriptBytes || svc.conf.Bytes("script-memory-max") > 0 {
+		return reply
+	}
+	svc.pool.Aside(svc.scripts.big.Lock)
+	defer svc.scripts.big.Unlock()
+	return svc.readSlowly(op, op.s.protoOf(op), &timed)
 }
 
 // limit sets how many scripts run at once, from the bytes of the node, which may be unknown, and those of one script.

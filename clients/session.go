@@ -223,12 +223,13 @@ func (s *Session) parse(b []byte) int {
 		args, n, err := s.reader.Next(b[done:], &s.svc.limits.Load().Limits, s.authenticated)
 		if err != nil {
 			s.protocolError(err)
-			return len(b)
+			done = len(b)
+			break
 		}
 		if n == 0 {
 			break
 		}
-		if s.loop.parsed, s.large.last = n, done+n == len(b); len(args) > 0 && !s.dispatch(args) {
+		if s.loop.parsed, s.large.chain.mayGoOn = n, done+n < len(b); len(args) > 0 && !s.dispatch(args) {
 			break // parked before this command; it is parsed again
 		}
 		if s.cache != nil && len(args) > 0 {
@@ -239,6 +240,7 @@ func (s *Session) parse(b []byte) int {
 	if s.sharding.queuedOwed > 0 && !s.parked { // the client may wait for these before it sends EXEC
 		s.payQueued(queuedReply)
 	}
+	s.closeChain()
 	return done
 }
 

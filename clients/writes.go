@@ -49,10 +49,9 @@ func (s *Session) stageCommand(e *entry, args [][]byte) {
 		return
 	}
 	l := s.loop
-	s.warnOfKeys(e, args)
 	s.beginRequest()
 	l.stage.body = sm.AppendCommand(l.stage.body, s.db, s.asUser(e, args))
-	op := l.stageOp(sm.OpRequest, s.owner(), s.proto)
+	op := s.endRequest()
 	op.Spec, op.Patient = e.Spec, true
 	if s.svc.stats.Slow.KeepsWrites() || s.svc.stats.Slots.Load() != nil || s.svc.hot.running.Load() != nil {
 		if op.OwnArgs = l.parsed >= inputKeptLeast; op.OwnArgs {
@@ -74,7 +73,7 @@ func (s *Session) stageCommand(e *entry, args [][]byte) {
 // stageRead adds a read, which runs behind the writes before it.
 func (s *Session) stageRead(e *entry, args [][]byte) {
 	l := s.loop
-	op := l.stageOp(sm.OpRead, s.owner(), s.proto)
+	op := s.stageOp(sm.OpRead, s.owner())
 	op.Spec, op.Args, op.DB, op.Seed, op.Discreet = e.Spec, l.stage.local.CopyArgs(args), s.db, rand.Uint64(), s.quietly(e)
 	op.Patient = true
 	s.keepsOp(op)
@@ -83,7 +82,7 @@ func (s *Session) stageRead(e *entry, args [][]byte) {
 
 // rideReply adds a ready reply, which keeps its place behind pending writes.
 func (svc *Service) rideReply(s *Session, v resp.Value) {
-	s.loop.stageOp(sm.OpReply, s, s.proto).Ready = [][]byte{v.Append(nil, s.proto)}
+	s.stageOp(sm.OpReply, s).Ready = [][]byte{v.Append(nil, s.proto)}
 	s.pendingWrites++
 }
 
@@ -96,7 +95,7 @@ func (l *loop) commitStage() {
 	room := l.svc.writer.MakeRoom(grown, len(st.ops))
 	for from < len(st.ops) {
 		to, start := from, l.stageStart(from)
-		for to < len(st.ops) && (to == from || st.ops[to].Again || st.ends[to]-start <= stageBytesMax) { // a client that is served by a write stays behind it
+		for to < len(st.ops) && (to == from || st.staysWithPrevious(to) || st.ends[to]-start <= stageBytesMax) {
 			to++
 		}
 		var last *commit.Claim
@@ -114,6 +113,10 @@ func (l *loop) commitStage() {
 	}
 	st.local.Reset()
 }
+
+// staysWithPrevious reports whether an op must be in the same entry as the one before it: it is in
+// a chain, or the try of a client that a write serves.
+func (st *stage) staysWithPrevious(i int) bool { return st.ops[i].Chained || st.ops[i].Again }
 
 func (l *loop) stageStart(i int) int {
 	if i == 0 {

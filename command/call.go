@@ -19,9 +19,10 @@ type ReadCall struct {
 	Woken bool          // the client has waited for its keys: one of another type counts as absent
 	reply resp.Reply
 
-	Scripting *Scripting // for commands that run scripts
-	Caller               // the user who runs the script
-	inScript  bool       // a script runs this command
+	Scripting *Scripting   // for commands that run scripts
+	Caller                 // the user who runs the script
+	Timed     *TimedScript // for read-only scripts; may be nil
+	inScript  bool         // a script runs this command
 	room      []resp.Value
 
 	allowance mvcc.Allowance

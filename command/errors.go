@@ -72,6 +72,7 @@ var texts = []struct {
 	{keyspace.ErrTooLong, errTooLong},
 	{keyspace.ErrTooMuch, errTooMuch},
 	{keyspace.ErrTooSlow, errTooSlow},
+	{keyspace.ErrNoMemory, ErrNoMemory},
 	{keyspace.ErrInfinite, errValueInfinite},
 	{keyspace.ErrAddedOverflow, errAddedOverflow},
 	{keyspace.ErrAddedInfinite, errAddedInfinite},

@@ -56,7 +56,8 @@ func loadFault(err error) error {
 	case !errors.As(err, &limit):
 		return scriptFault(err)
 	case limit.Resource == script.Steps:
-		return Error(fmt.Sprintf("ERR Error registering functions: ERR FUNCTION LOAD timeout: it took more than %d steps; script-steps-max sets the limit", limit.Limit))
+		const text = "ERR Error registering functions: ERR FUNCTION LOAD timeout: it took more than %d steps; script-steps-max sets the limit"
+		return LimitError{Reply: Error(fmt.Sprintf(text, limit.Limit))}
 	}
 	return endedScript(err)
 }

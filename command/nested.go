@@ -41,8 +41,6 @@ type Nested struct {
 	view  keyspace.View
 	work  keyspace.Work // steps of the last call
 
-	discount discount // on a fork
-
 	witness   Witness // nil if nobody waits for the script's reply
 	lastError []byte  // not reported to the witness yet
 
@@ -53,7 +51,7 @@ type Nested struct {
 // forget drops everything that belongs to one run.
 func (n *Nested) forget() {
 	n.Tx, n.View, n.rests, n.readOnly, n.short = nil, nil, false, false, ""
-	n.slot, n.discount = 0, discount{}
+	n.slot = 0
 	n.read.forget()
 	n.write, n.view = WriteCall{}, keyspace.View{}
 	n.fork, n.work, n.witness, n.lastError = nil, 0, nil, n.lastError[:0]
@@ -110,11 +108,8 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 		}
 	}
 	if n.fork != nil {
-		spec.BeginOn(n.fork, argv)
-		if spec.Group == streamGroup {
-			n.work += stepsOfStream
-		}
-	} else if n.strict && !spec.Forks(argv) { // such a command keeps a long script in apply, where it would not pay for this otherwise
+		spec.BeginOn(n.fork)
+	} else if n.strict && n.Tx != nil && !n.Tx.Since(keyspace.SemanticsOfRelease4) && spec.paidForAccess(argv) {
 		n.work += stepsOfAccess
 	}
 	if !spec.ReadsOnly(argv) {
@@ -164,10 +159,6 @@ func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	}
 	if err == nil {
 		n.short = "" // a script that has begun to write may finish its work
-		n.discount.spared = n.fork != nil && spec.counts()
-		if n.discount.spared && len(argv) > 2 {
-			n.work += stepsOfIncrement
-		}
 	}
 	if err != nil && err != ErrBlocked { // a command that would wait replies at once
 		return ErrorReply(err)

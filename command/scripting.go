@@ -2,7 +2,6 @@ package command
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -42,6 +41,8 @@ type nested struct {
 	engine *script.Engine
 	kind   engineKind
 	killed atomic.Bool
+	timed  *TimedScript // nil unless the script only reads, and its node measures its time
+	late   error        // that timed.Overdue has returned
 	said   scriptLog
 	note   func(level int, text string) // said.add as a value, made once for all runs
 
@@ -69,13 +70,19 @@ func (e *nested) budget() *keyspace.Budget {
 // passed reports whether compaction has removed the state that the script reads.
 func (e *nested) passed() bool { return e.rests && e.View.Passed() }
 
-// pause is called every millisecond of a script that only reads, and reports whether the script may go on.
+// pause is called every millisecond of a script that only reads or runs on a fork, and reports whether the script may go on.
 func (e *nested) pause() bool {
 	e.millis.Add(1)
 	if e.rests {
 		e.View.Rest()
 	}
-	return !e.passed() && !e.killed.Load() && (e.fork == nil || !e.fork.Stopped())
+	if e.fork != nil {
+		e.fork.Check()
+	}
+	if e.timed != nil {
+		e.late = e.timed.Overdue()
+	}
+	return !e.passed() && !e.killed.Load() && e.late == nil
 }
 
 // NewScripting returns a Scripting for the commands of a table.
@@ -153,7 +160,7 @@ func (s *Scripting) take(kind engineKind) *nested {
 
 func (s *Scripting) give(e *nested) {
 	e.forget()
-	e.said, e.function, e.argv = scriptLog{}, "", nil
+	e.said, e.function, e.argv, e.timed, e.late = scriptLog{}, "", nil, nil, nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.idle[e.kind]) < enginesIdleMax {
@@ -172,9 +179,10 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 	prepare(e)
 	e.function = r.Function
 	r.Commands, r.Limits = by.commands(&e.Nested), script.Limits(limits)
+	tried := e.fitToRequest(&r)
 	var budget *keyspace.Budget
 	if e.strict = limits.Strict; e.strict {
-		e.read.reply.Most, budget = limits.Bytes, e.budget()
+		e.read.reply.Most, budget = r.Limits.Bytes, e.budget()
 	}
 	if heard {
 		e.witness = s.Seen
@@ -182,10 +190,9 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 			r.Log = e.note
 		}
 	}
-	tried := e.fitToRequest(&r)
 	before := budget.Add(limits.Steps) // they stay spent if a command ends the script by a panic
 	v, err := s.start(e, &r)
-	budget.Settle(before, e.engine.Steps()+e.discount.saved)
+	budget.Settle(before, e.engine.Steps())
 	if tried && e.failsTrial(err) {
 		s.give(e)
 		return resp.None, keyspace.ErrTooSlow
@@ -198,7 +205,11 @@ func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, 
 		e.said.tell(s.Log)
 	}
 	e.answered(v)
+	late := e.late
 	s.give(e)
+	if late != nil {
+		return resp.None, late
+	}
 	if err != nil {
 		var limit *script.LimitError
 		if budget != nil && errors.As(err, &limit) && limit.Resource != script.Steps {
@@ -284,21 +295,4 @@ func (s *Scripting) running() (name string, argv [][]byte, millis int64) {
 		}
 	}
 	return name, argv, millis
-}
-
-// endedScript returns the reply for a script that was ended before it was done.
-func endedScript(err error) error {
-	var limit *script.LimitError
-	switch {
-	case !errors.As(err, &limit):
-		return errScriptKilled
-	case limit.Resource == script.Steps:
-		return Error(fmt.Sprintf("ERR the script took more than %d steps and was taken back; script-steps-max sets the limit", limit.Limit))
-	}
-	return ScriptTooMuch(limit.Limit)
-}
-
-// ScriptTooMuch returns the reply for a script that needed more memory than its limit.
-func ScriptTooMuch(limit int64) error {
-	return Error(fmt.Sprintf("ERR the script held more than %d bytes and was taken back; script-memory-max sets the limit", limit))
 }

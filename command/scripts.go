@@ -53,7 +53,7 @@ func Scripts() []Spec {
 				Complexity: "O(N) with N being the number of scripts in cache", Arity: AtLeast(2), Flags: NoScript, Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"}, Write: scriptFlush}),
 			sub(Spec{Name: "KILL", Summary: "Kill the script currently in execution.", Since: "2.6.0", Complexity: "O(1)",
 				Arity: Exactly(2), Flags: NoScript | AllowBusy, Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
-				Differs: "It also ends a script that has written, and nothing of that stays. It reaches the scripts that this node runs [beside the log](guarantees.md#large-commands); others end by `script-steps-max`.", Read: scriptKill}),
+				Differs: "It also ends a script that has written, and nothing of that stays. It reaches the scripts that this node runs [in the background](guarantees.md#large-commands); those of other nodes end by `request-time-max`.", Read: scriptKill}),
 			sub(Spec{Name: "DEBUG", Syntax: "YES | SYNC | NO", Summary: "Set the debug mode for executed scripts.", Since: "3.2.0", Complexity: "O(1)",
 				Arity: Exactly(3), Flags: NoScript, Differs: "There is no debugger.", Read: scriptDebug}),
 			sub(Spec{Name: "HELP", Summary: "Show helpful text about the different subcommands", Since: "5.0.0", Complexity: "O(1)",
@@ -212,7 +212,17 @@ func (c *ReadCall) runOn(r script.Run, rests bool) (resp.Value, error) {
 		c.View.CountWork(nil) // the counter belongs to this run
 	}()
 	r.Seed = uint32(c.View.Seed)
-	return c.Scripting.run(r, &c.Caller, c.View.ScriptLimits(), true, func(e *nested) { e.View, e.readOnly, e.rests, e.argv = c.View, true, rests, c.args })
+	limits, timed := c.View.ScriptLimits(), (*TimedScript)(nil)
+	if rests && c.Timed != nil { // a script that keeps the lock holds up apply
+		limits, timed = c.View.RelaxedScriptLimits(c.Timed.Bytes), c.Timed
+	}
+	v, err := c.Scripting.run(r, &c.Caller, limits, true, func(e *nested) {
+		e.View, e.readOnly, e.rests, e.argv, e.timed = c.View, true, rests, c.args, timed
+	})
+	if timed != nil {
+		timed.NeedsMemory = ExceedsScriptMemory(err)
+	}
+	return v, err
 }
 
 // scriptFault returns the reply for a text that does not compile.

@@ -266,3 +266,9 @@ func (s *Spec) Categories() acl.Category {
 	}
 	return c | acl.Slow
 }
+
+// ReturnsStrings reports whether the command is a read whose reply has the whole strings at its keys.
+// Where a trial ends depends on it, so the list may change only with a semantics version.
+func (s *Spec) ReturnsStrings() bool {
+	return s.Write == nil && (s.Name == "GET" || s.Name == "MGET" || s.Name == "DUMP" && !s.Keys.None())
+}

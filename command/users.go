@@ -107,3 +107,12 @@ func (s *Scripting) rights(line string) *acl.Rights {
 	s.judges.byLine[line] = r
 	return r
 }
+
+// IsReadInWrite reports whether a write is RunAs of a read-only script, which only the node that replies runs.
+func (c *WriteCall) IsReadInWrite(spec *Spec) bool {
+	if spec.Name != RunAs {
+		return false
+	}
+	script := c.Scripting.Table.Lookup(c.At(2))
+	return script != nil && script.Write == nil
+}

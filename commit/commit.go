@@ -226,7 +226,7 @@ func (w *Writer) Recycle(local *sm.Local) {
 var (
 	NoQuorum       = resp.Error("NOQUORUM no quorum of nodes answered in time; the command was not applied")
 	OutcomeUnknown = resp.Error("TIMEOUT outcome unknown")
-	replyLost      = resp.Error("APPLIED reply lost in snapshot transfer")
+	ReplyLost      = resp.Error("APPLIED reply lost in snapshot transfer")
 )
 
 func faultOf(err error) resp.Value {
@@ -236,7 +236,7 @@ func faultOf(err error) resp.Value {
 	case errors.Is(err, replica.ErrNotApplied):
 		return NoQuorum
 	case errors.Is(err, replica.ErrReplyLost):
-		return replyLost
+		return ReplyLost
 	}
 	return OutcomeUnknown
 }

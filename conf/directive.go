@@ -68,6 +68,7 @@ type Directive struct {
 
 	// A number is brought between Min and Max where these are not zero, instead of being refused.
 	clampMin, clampMax int64
+	orZero             bool // 0 is allowed too, though it is below Min
 
 	Scope     Scope
 	Mutable   bool // CONFIG SET may change it

@@ -135,7 +135,7 @@ func (d *Directive) readNumber(s string) (int64, error) {
 
 func (d *Directive) inBounds(n int64) error {
 	switch {
-	case d.Min == 0 && d.Max == 0:
+	case d.Min == 0 && d.Max == 0, d.orZero && n == 0:
 		return nil
 	case d.Kind == MemoryShare && n < 0:
 		if n < d.Min {

@@ -63,10 +63,13 @@ type Options struct {
 	Users   *accounts.Users
 	Memory  int64 // bytes that this process may use; 0 if unknown
 
-	TLS      func() *tls.Config // returns the configuration for a new connection; nil without TLS
-	Paused   func() bool        // reports whether CLIENT PAUSE is in force
-	Others   func() int64       // returns the number of Redis' clients, which count towards maxclients too
-	Answered func()             // counts a call
+	TLS    func() *tls.Config // returns the configuration for a new connection; nil without TLS
+	Paused func() bool        // reports whether CLIENT PAUSE is in force
+
+	HoldsDatabase func(db uint32) bool // reports whether writers of keys have to wait for a background request
+
+	Others   func() int64 // returns the number of Redis' clients, which count towards maxclients too
+	Answered func()       // counts a call
 
 	// CompactionMax returns how far history may be compacted without harm to its readers.
 	CompactionMax func(compacted uint64) uint64

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -41,7 +42,8 @@ func (s *Service) start(ctx context.Context, adds int, w words) (outcome, error)
 		if grows > 0 && writer.Evicts() {
 			room = writer.JudgeRoom(grows)
 		}
-		return room != commit.Unknown && !s.o.Paused()
+		held := string(w[0]) == command.EtcdTxn && s.o.HoldsDatabase(s.db) // keep-alives must not wait
+		return room != commit.Unknown && !held && !s.o.Paused()
 	})
 	switch {
 	case err != nil:

@@ -9,12 +9,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A short command may make a large result: SETBIT k 4294967295 1, COPY of a large set, SORT with GET and STORE. All members have to make it,
-// and again at each start while the entry is in the log. So a request (a command or a MULTI block) has an allowance, which every member counts
-// in the same way. If a command exceeds it, its changes are undone and it returns ErrTooMuch.
+// A short command may make a large result: SETBIT k 4294967295 1, COPY of a large set, SORT with
+// GET and STORE. If it runs in the log, all members have to make it, and again at each start while
+// the entry is there. So a request (a command or a MULTI block) has an allowance, which every
+// member counts in the same way. If a command exceeds it, it returns ErrTooMuch.
 //
-// The allowance is max-result-size. If that is 0, it is a part of the memory of the member that has the least. Members write the size of their
-// memory into the log.
+// The allowance is max-result-size. If that is 0, it is a part of the memory of the member that has
+// the least, and a fork has none. Members write the size of their memory into the log.
+
+// forkShare is the part of the smallest member's memory that a fork may fill.
+const forkShare = 2
 
 // resultShare is the part of a member's memory that one request may fill, as mvcc counts. Until it is applied, a change may take twice as
 // much.
@@ -42,13 +46,49 @@ type bounds struct {
 	resultBytes  int64 // of one request
 	requestSteps int64 // see Budget
 	blockSteps   int64 // in its place for a MULTI block
+	memberBytes  int64 // of the member that has the least
+
+	// The operator has set max-result-size, request-steps-max, script-steps-max, script-memory-max.
+	resultIsSet, stepsAreSet, scriptStepsAreSet, scriptBytesAreSet bool
+}
+
+// onFork returns the bounds without the defaults, which are only for the log.
+func (b bounds) onFork() bounds {
+	if !b.resultIsSet {
+		b.resultBytes = unlimited
+	}
+	if !b.stepsAreSet {
+		b.requestSteps, b.blockSteps = unlimited, unlimited
+	}
+	return b
+}
+
+// relaxed returns the limits of a script whose node measures its time. bytes is its memory, unless
+// the operator has set that.
+func (s *Space) relaxed(l ScriptLimits, bytes int64) ScriptLimits {
+	if !s.bounds.scriptStepsAreSet {
+		l.Steps = unlimited
+	}
+	if !s.bounds.scriptBytesAreSet {
+		l.Bytes = max(l.Bytes, bytes)
+	}
+	return l
+}
+
+// RelaxedScriptLimits is ScriptLimits for a read-only script whose node measures its time. bytes is
+// its memory, unless script-memory-max is set or its default is higher.
+func (v *View) RelaxedScriptLimits(bytes int64) ScriptLimits {
+	return v.space.relaxed(v.ScriptLimits(), bytes)
 }
 
 func boundsOf(config map[string]string) bounds {
-	b := bounds{StringBytesMax, math.MaxInt64, requestStepsMost, requestStepsMost}
+	b := bounds{
+		stringBytes: StringBytesMax, resultBytes: math.MaxInt64, memberBytes: math.MaxInt64,
+		requestSteps: requestStepsMost, blockSteps: requestStepsMost,
+	}
 	for name, value := range config { // the minimum does not depend on the order
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n > 0 && strings.HasPrefix(name, memoryPrefix) {
-			b.resultBytes = min(b.resultBytes, n/resultShare)
+			b.memberBytes, b.resultBytes = min(b.memberBytes, n), min(b.resultBytes, n/resultShare)
 			b.requestSteps = min(b.requestSteps, max(n/memoryOfStep, requestStepsLeast))
 			b.blockSteps = min(b.blockSteps, max(n/memoryOfStep, requestStepsLeast)/blockShare)
 		}
@@ -57,11 +97,13 @@ func boundsOf(config map[string]string) bounds {
 		b.stringBytes = int(min(n, StringBytesMax))
 	}
 	if n, err := strconv.ParseInt(config["max-result-size"], 10, 64); err == nil && n > 0 {
-		b.resultBytes = n
+		b.resultBytes, b.resultIsSet = n, true
 	}
 	if n, err := strconv.ParseInt(config["request-steps-max"], 10, 64); err == nil && n > 0 {
-		b.requestSteps, b.blockSteps = n, n
+		b.requestSteps, b.blockSteps, b.stepsAreSet = n, n, true
 	}
+	isSet := func(name string) bool { return config[name] != "" && config[name] != "0" }
+	b.scriptStepsAreSet, b.scriptBytesAreSet = isSet("script-steps-max"), isSet("script-memory-max")
 	return b
 }
 
@@ -102,8 +144,7 @@ const (
 	stepsOfStored     = 800 // an element of a key that is made as a whole; more than that key adds to the budget
 )
 
-// beginStore comes before a key of n elements is made as a whole. If a limit will refuse that, it does so before the first change. A fork
-// could not undo the changes, and would have to begin again.
+// beginStore comes before a key of n elements is made as a whole. If a limit will refuse that, it does so before the first change.
 func (tx *Tx) beginStore(n int) {
 	if b := tx.work.budget; b != nil {
 		b.owe(0)

@@ -11,7 +11,10 @@ import (
 // request uses adds enough steps to sort it, but only once, however often it is named:
 //
 //	SINTERSTORE d a b                  passes, whatever the sizes of a and b
-//	MULTI, LREM l 0 x 100,000 times    is refused from the command on that exceeds the budget
+//	MULTI, LREM l 0 x 100,000 times    exceeds the budget
+//
+// The budget of a trial only decides that its request runs on a fork. There it has no limit unless
+// request-steps-max is set. So a price has to be right only within a factor of ten.
 const (
 	stepsOfElement = 500 // added for each element of a collection
 	stepsOfKey     = 200 // added for each key of a database that is searched
@@ -22,6 +25,8 @@ const (
 	requestStepsLeast = 100_000_000
 	requestStepsMost  = 2_000_000_000
 	blockShare        = 2 // a MULTI block has two budgets, for its writes and for its reads, so each has half of that default
+
+	checkSteps = 200_000 // about a millisecond
 
 	grantLeast = 16 // smaller collections add nothing
 	grantsMax  = 64 // that wait to be added
@@ -36,6 +41,7 @@ type Budget struct {
 	spent, limit int64
 	before       int64 // steps that were spent before the present call of a script, which has its own limit for the sum
 	owed, due    int64 // steps of the present command, and of earlier ones, that count only if a later one does the same kind of work
+	hasDebts     bool  // owed and due are used: entries before SemanticsOfRelease4 must end where they did
 	trial        int64 // see Tx.Try; 0 if the request is no trial. Collections add nothing to the limit of one
 
 	waiting []grant                // few requests come near their limit, so grants are added only then
@@ -43,6 +49,9 @@ type Budget struct {
 
 	commands int         // that have begun, with those of scripts
 	cold     *coldValues // nil until the request keeps one
+
+	fork      *Fork // is asked every checkSteps whether the request may go on; nil in apply and for reads
+	unchecked int64 // steps since then
 }
 
 // grant is what a collection or a keyspace adds to a budget.
@@ -78,30 +87,13 @@ func (b *Budget) BeginCall() {
 // Made counts that many bytes of a reply or of a script's values. Only later commands are refused for them.
 func (b *Budget) Made(bytes int64) { b.spent += bytes / bytesCopiedOfStep }
 
-// Sent is Made for a reply that is not kept in memory. The default budget of a MULTI block then ends at a quarter of a member's memory, as
-// its other replies do.
-func (b *Budget) Sent(bytes int) { b.Made(int64(bytes) / blockShare) }
-
-// Exceeded reports whether further writes of the request are refused for their steps.
-func (tx *Tx) Exceeded() bool {
-	b := &tx.space.budget
-	return b.spent > b.limit && b.spent > b.Limit()
-}
-
-// shortShare is the part of a request's steps that Shorten leaves.
-const shortShare = 16
-
-// Shorten leaves only a small part of a request's steps, beside those for further keys. b may be nil.
-func (b *Budget) Shorten(steps int64) {
-	if b != nil {
-		b.limit = min(b.Limit(), b.spent+steps/shortShare)
-	}
-}
+// Spent returns the steps so far.
+func (b *Budget) Spent() int64 { return b.spent }
 
 // owe counts the steps for storing much. They are spent when a later command stores much too. So one command may write all that the
 // allowance permits, and an EXPIRE behind it is not refused.
 func (b *Budget) owe(steps int) {
-	if b == nil {
+	if b == nil || !b.hasDebts {
 		return
 	}
 	due := b.due
@@ -119,6 +111,16 @@ func (b *Budget) spend(steps int64) {
 	if b.spent += min(steps, spendMax); b.spent-b.before > b.limit {
 		b.judge()
 	}
+	if b.fork != nil {
+		b.checkFork(steps)
+	}
+}
+
+func (b *Budget) checkFork(steps int64) {
+	if b.unchecked += min(steps, spendMax); b.unchecked >= checkSteps {
+		b.unchecked = 0
+		b.fork.check(Usage{NextSteps: steps})
+	}
 }
 
 func (b *Budget) judge() {
@@ -135,7 +137,7 @@ func (b *Budget) use(c *mvcc.Collection) {
 }
 
 func (b *Budget) grant(source mvcc.Revision, n int, each int64) {
-	if b == nil || n < grantLeast || b.trial > 0 {
+	if b == nil || n < grantLeast || b.trial > 0 || b.limit == unlimited {
 		return
 	}
 	if b.waiting = append(b.waiting, grant{source, int64(n) * each}); len(b.waiting) == grantsMax {
@@ -176,8 +178,14 @@ func (tx *Tx) BeginBlock() {
 	tx.space.budget.limit = min(tx.space.budget.limit, tx.space.bounds.blockSteps)
 }
 
-// RequestSteps is Space.RequestSteps.
-func (v *View) RequestSteps() int64 { return v.space.bounds.requestSteps }
+// RequestSteps is Space.RequestSteps. A read that pauses holds up nobody, so its default does not
+// depend on the memory of the members.
+func (v *View) RequestSteps() int64 {
+	if v.Pauses && !v.space.bounds.stepsAreSet {
+		return requestStepsMost
+	}
+	return v.space.bounds.requestSteps
+}
 
 // searchKeys adds the steps for a walk over the keys of the database.
 func (v *View) searchKeys() {

@@ -21,6 +21,22 @@ type Result struct {
 	Began  uint64 // if one asked: the revision at that time. A later change of a key may have a later time in it
 	Seen   []mvcc.Seen
 
+	// These are in the log from SemanticsOfRelease4 on.
+	Locked bool         // it also depends on the database that its job has locked since Now
+	Drafts []DraftShape // if it has chunks: its drafts, which Admit checks beforehand
+	Chunks int          // how many strings after the drafts have further Effects
+
+	Effects
+}
+
+// DraftShape is what a complete draft looks like.
+type DraftShape struct {
+	Type mvcc.Type
+	Len  int // see mvcc.Draft.Len
+}
+
+// Effects is what a result does, or a part of that.
+type Effects struct {
 	Writes   []mvcc.Write
 	Scripts  [][2]string // hashes and texts that EVAL has brought
 	Messages []Message
@@ -93,38 +109,91 @@ func (tx *Tx) DropDrafts(job uint64) {
 	}
 }
 
-// Accept makes the changes of a result, as the first ones of the request. It does nothing and returns false if the result is out of date, or
-// if a draft is not whole.
-func (tx *Tx) Accept(job uint64, r *Result) bool {
-	if tx.readOnly || !tx.space.UpToDate(r, tx.now) {
+// PutChunk stores a chunk of a result as the string draft n.
+func (tx *Tx) PutChunk(job uint64, n int, chunk []byte) {
+	tx.mv.Put(mvcc.DraftSpace, draftKey(job, n), mvcc.Attr{Type: mvcc.String, Deadline: tx.counted + draftLife}, chunk)
+}
+
+// TakeChunk deletes a chunk that Admit has found, and returns it. It is valid until the next Spill.
+func (tx *Tx) TakeChunk(job uint64, n int) []byte {
+	key := draftKey(job, n)
+	it, _ := tx.mv.Lookup(mvcc.DraftSpace, key)
+	chunk, err := tx.mv.Load(it)
+	if err != nil {
+		panic(&DiskError{err})
+	}
+	tx.mv.Delete(mvcc.DraftSpace, key)
+	return chunk
+}
+
+// Admit reports whether a result is up to date, and has all its chunks and their drafts.
+func (tx *Tx) Admit(job uint64, r *Result) bool {
+	if tx.readOnly || !tx.space.UpToDate(job, r, tx.now) {
 		return false
 	}
-	for i := range r.Writes {
-		w := &r.Writes[i]
-		ok := (w.Attr.Lease == 0 || tx.HasLease(w.Attr.Lease)) && tx.mv.Write(w, draftKey(job, w.Draft))
-		it, _ := tx.mv.Lookup(tx.mv.Keyspace(w.DB), w.Key)
-		if ok && i == len(r.Writes)-1 && it.Type == mvcc.Stream && tx.Since(SemanticsOfLongPops) {
-			tx.editForGood(&it, w.Edits)
-		} else if !ok || !tx.edit(&it, w.Edits) {
-			tx.Forget()
+	for n, d := range r.Drafts {
+		if !tx.mv.HasDraft(draftKey(job, n), d.Type, d.Len) {
 			return false
 		}
 	}
-	for _, s := range r.Scripts {
-		_ = tx.KeepScript(s[0], s[1], false) // a script runs even if there is no room to store it
+	for n := range r.Chunks {
+		if it, ok := tx.mv.Lookup(mvcc.DraftSpace, draftKey(job, len(r.Drafts)+n)); !ok || it.Type != mvcc.String {
+			return false
+		}
+	}
+	return true
+}
+
+// Accept makes the changes of an admitted result without chunks, as the first ones of the request.
+// It does nothing and returns false if a draft is not whole.
+func (tx *Tx) Accept(job uint64, r *Result) bool {
+	if !tx.Perform(job, &r.Effects, false) {
+		tx.Forget()
+		return false
 	}
 	if r.Micros > tx.space.micros {
 		tx.space.micros = r.Micros
 		tx.Micros()
 	}
-	for _, m := range r.Messages {
+	return true
+}
+
+// Perform makes the changes of a result or a chunk. final says that none will be undone. It stops
+// and returns false at a write that does not fit the store.
+func (tx *Tx) Perform(job uint64, e *Effects, final bool) bool {
+	for i := range e.Writes {
+		w := &e.Writes[i]
+		var draft []byte
+		if w.Kind == mvcc.WriteDraft {
+			draft = draftKey(job, w.Draft)
+		}
+		if w.Attr.Lease != 0 && !tx.HasLease(w.Attr.Lease) || !tx.mv.Write(w, draft) {
+			return false
+		}
+		if len(w.Edits) == 0 {
+			continue
+		}
+		it, _ := tx.mv.Lookup(tx.mv.Keyspace(w.DB), w.Key)
+		if (final || i == len(e.Writes)-1) && it.Type == mvcc.Stream && tx.Since(SemanticsOfLongPops) {
+			tx.editForGood(&it, w.Edits)
+		} else if !tx.edit(&it, w.Edits) {
+			return false
+		}
+	}
+	for _, s := range e.Scripts {
+		_ = tx.KeepScript(s[0], s[1], false) // a script runs even if there is no room to store it
+	}
+	for _, m := range e.Messages {
 		tx.Publish(m.Channel, m.Payload, m.Sharded)
 	}
 	return true
 }
 
 // UpToDate reports whether a request would still read at log time now what it has read on its fork. It needs the store's read lock.
-func (s *Space) UpToDate(r *Result, now int64) bool {
+func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
+	if l := s.lockOf(job, now); r.Locked && (l == nil || l.since != r.Now) {
+		return false
+	}
 	mv := s.Store.View()
 	for _, seen := range r.Seen {
 		it, _ := mv.Lookup(mv.Keyspace(seen.DB), seen.Key)

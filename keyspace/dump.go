@@ -28,6 +28,9 @@ const dumpBytesMax = 1000 << 20
 // dumpItemBytes is what an element of a dump counts for while it is read. It will count for at least as much when it is stored.
 const dumpItemBytes = 1024
 
+// dumpItemForkBytes is the memory that such an element takes while a fork reads it.
+const dumpItemForkBytes = 128
+
 // ParseDump reads a payload that Dump or Redis wrote. The result aliases payload.
 func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 	limits := rdb.Limits{Version: rdb.VersionMax, Expanded: dumpBytesMax, Items: math.MaxUint64}
@@ -35,12 +38,23 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 	if tx.Since(SemanticsOfBounds) {
 		limits.Expanded, limits.Items = min(dumpBytesMax, left), left/dumpItemBytes
 	}
+	f := tx.Fork()
+	if f != nil && !tx.space.bounds.resultIsSet { // the value is in memory as it is decoded, on the fork, and as a draft
+		free := uint64(max(f.o.Monitor.FreeMemory(), 0))
+		limits.Expanded, limits.Items = min(dumpBytesMax, free/3), free/dumpItemForkBytes
+	}
 	v, err := rdb.DecodeWithin(limits, payload)
+	if f != nil && !tx.space.bounds.resultIsSet && errors.Is(err, rdb.ErrLimit) && limits.Expanded < dumpBytesMax {
+		panic(AbortError{ErrNoMemory})
+	}
 	if rdb.IsNewerStream(payload) && !tx.Since(SemanticsOfRedis8) && (err == nil || errors.Is(err, rdb.ErrLimit)) {
 		err = rdb.ErrCorrupt
 	}
 	switch {
 	case errors.Is(err, rdb.ErrLimit) && tx.Since(SemanticsOfBounds) && left < dumpBytesMax:
+		if tx.Since(SemanticsOfRelease4) { // a script must not catch it
+			panic(mvcc.ErrAllowance)
+		}
 		return Dumped{}, ErrTooMuch
 	case errors.Is(err, rdb.ErrVersion), errors.Is(err, rdb.ErrChecksum):
 		return Dumped{}, ErrDumpSum

@@ -76,7 +76,7 @@ func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 	var databases []mvcc.DatabaseBinding
 	for _, b := range s.Store.View().Expiring() {
 		if q := due.queues[b.Keyspace]; q != nil {
-			if next, ok := q.Next(); ok && next <= now {
+			if next, ok := q.Next(); ok && next <= now && s.TimeIn(b.Database, now) == now {
 				databases = append(databases, b)
 			}
 		}
@@ -102,7 +102,7 @@ func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 func (s *Space) DueLeases(now int64, max int) []uint64 {
 	var ids []uint64
 	s.Leases.Due(now, func(l *lease.Lease) bool {
-		if len(ids) < max {
+		if len(ids) < max && !s.leaseIsLocked(l.ID, now) {
 			ids = append(ids, l.ID)
 		}
 		return len(ids) < max

@@ -1,6 +1,8 @@
 package keyspace
 
 import (
+	"bytes"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -9,49 +11,131 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Fork runs one large request beside the log, on keys of its own: see mvcc.Fork. Its time stands still, as that of any request does.
+// Fork runs one large request in the background, on keys of its own: see mvcc.Fork. Its time stands
+// still, as that of any request does. Only limits that the operator has set count its steps and
+// changes. Apart from those it is bounded by a Monitor.
 type Fork struct {
 	*mvcc.Fork
 	Space *Space
 	Tx    *Tx
 
+	real     *Space
+	o        ForkOptions
 	revision uint64 // of the real store at the beginning
 	rules    uint64
 	serial   uint64 // of the newest script at the beginning
-	stop     func() bool
 }
 
-// Fork begins a request on a fork. It needs the store's read lock. now and seed are as for Begin. Scripts end when stop returns true.
-func (s *Space) Fork(o mvcc.ForkOptions, now int64, seed uint64, stop func() bool) *Fork {
+// ForkOptions say how a request runs on a fork.
+type ForkOptions struct {
+	mvcc.ForkOptions // Space.Fork sets Now, LockedDB, LongStrings and Taking
+
+	Job         uint64
+	Seed        uint64 // as for Begin
+	ScriptBytes int64  // the memory of a script, unless script-memory-max is set
+	Monitor     Monitor
+}
+
+// Monitor bounds the real time and memory of a fork, which the core cannot measure.
+type Monitor interface {
+	// Check is called about every millisecond, and before large allocations. An error ends the
+	// request.
+	Check(u Usage) error
+	// FreeMemory returns about how many bytes the request may still take.
+	FreeMemory() int64
+}
+
+// Usage is what a fork has taken, and what it is about to take.
+type Usage struct {
+	Bytes     int64 // of its keys and values
+	BytesMax  int64 // for which the member with the least memory has room
+	NextBytes int64
+	NextSteps int64
+}
+
+// AbortError is the panic of a fork whose request ends without a result.
+type AbortError struct{ Err error }
+
+func (e AbortError) Error() string { return e.Err.Error() }
+
+// Reasons for which a fork is aborted.
+var (
+	// ErrLockBroken means that the locked database has changed, so the request has to start again.
+	ErrLockBroken = errors.New("keyspace: the locked database has changed")
+	// ErrNoMemory means that the request needs more memory than this node or another member has.
+	ErrNoMemory = errors.New("keyspace: not enough memory for the request")
+)
+
+// unlimited stands for no limit of steps or bytes. Sums of it do not overflow.
+const unlimited = math.MaxInt64 / 4
+
+// Fork begins a request on a fork at log time now. It needs the store's read lock. Its only error
+// is ErrLockBroken.
+func (s *Space) Fork(o ForkOptions, now int64) (*Fork, error) {
+	if o.Locked {
+		l := s.lockOf(o.Job, now)
+		if l == nil {
+			return nil, ErrLockBroken
+		}
+		now, o.LockedDB = l.since, l.db
+	}
 	own := &Space{
-		Leases: lease.NewTable(), Databases: s.Databases, due: newDeadlines(), fields: newFieldDeadlines(),
-		semantics: s.semantics, config: maps.Clone(s.config), limits: s.limits, bounds: s.bounds, scriptLimits: s.scriptLimits, micros: s.micros,
-		slots: s.slots, foreign: s.foreign, texts: s.texts, users: users{lines: maps.Clone(s.users.lines)},
+		Leases: lease.NewTable(), Databases: s.Databases, Uses: s.Uses, due: newDeadlines(), fields: newFieldDeadlines(),
+		semantics: s.semantics, config: maps.Clone(s.config), limits: s.limits, bounds: s.bounds.onFork(), scriptLimits: s.scriptLimits,
+		micros: s.micros, slots: s.slots, foreign: s.foreign, texts: s.texts, users: users{lines: maps.Clone(s.users.lines)},
 		classes: s.classes, hearing: true, // other nodes may have subscribers
 	}
 	own.texts.byRow, own.texts.guests = maps.Clone(s.texts.byRow), slices.Clone(s.texts.guests)
-	o.LongStrings = s.semantics >= SemanticsOfLongStrings
-	o.Taking = func(real mvcc.View, it *mvcc.Item) {
+	o.Now, o.LongStrings = now, s.semantics >= SemanticsOfLongStrings
+	o.Taking = func(it *mvcc.Item) {
+		if it.Lease == 0 {
+			return
+		}
 		l := s.Leases.Lookup(it.Lease)
-		if last := real.LastDeadline(*it); last != 0 && last <= now || it.Lease != 0 && l == nil {
+		if l == nil { // it may be granted again, which changes no key
 			panic(mvcc.ErrNoFork)
 		}
-		if l != nil {
-			own.Leases.Put(l.ID, l.TTL, l.Deadline)
-		}
+		own.Leases.Put(l.ID, l.TTL, l.Deadline)
 	}
-	f := &Fork{Fork: s.Store.Fork(o), Space: own, revision: s.Store.View().Revision(), rules: s.rules(), serial: s.texts.serial, stop: stop}
+	f := &Fork{
+		Fork: s.Store.Fork(o.ForkOptions), Space: own, real: s, o: o,
+		revision: s.Store.View().Revision(), rules: s.rules(), serial: s.texts.serial,
+	}
 	own.Store, own.fork = f.Store, f
-	f.Tx = own.Begin(f.Batch, now, seed)
+	f.Tx = own.Begin(f.Batch, now, o.Seed)
 	f.Tx.overdue = true // a fork has no queues of deadlines
-	return f
+	f.Tx.allowance.Checkpoints(func(n int) { f.check(Usage{NextBytes: int64(n)}) })
+	f.Watch(&own.budget)
+	return f, nil
 }
 
-// Result returns what the request has read and written. It may panic with mvcc.ErrNoFork.
-func (f *Fork) Result() (r Result, drafts []mvcc.Draft) {
-	s := f.Space
-	r = Result{Rules: f.rules, Now: f.Tx.now, Messages: s.news.list}
-	r.Seen, r.Writes, drafts = f.Outcome()
+// Watch makes the steps of a budget lead to calls of the Monitor.
+func (f *Fork) Watch(b *Budget) { b.fork = f }
+
+// Check panics with AbortError if the request has to end.
+func (f *Fork) Check() { f.check(Usage{}) }
+
+func (f *Fork) check(u Usage) {
+	u.Bytes, u.BytesMax = f.Bytes(), f.Space.bounds.memberBytes/forkShare
+	if err := f.o.Monitor.Check(u); err != nil {
+		panic(AbortError{err})
+	}
+	if f.o.Locked && !f.hasLock() {
+		panic(AbortError{ErrLockBroken})
+	}
+}
+
+func (f *Fork) hasLock() bool {
+	f.real.Store.RLock()
+	defer f.real.Store.RUnlock()
+	return f.real.lockOf(f.o.Job, f.Tx.now) != nil
+}
+
+// Result returns what the request has read, and its effects without the writes. It may panic as
+// mvcc.Fork.Outcome does.
+func (f *Fork) Result() (Result, mvcc.Outcome) {
+	s, outcome := f.Space, f.Outcome()
+	r := Result{Rules: f.rules, Now: f.Tx.now, Seen: outcome.Seen, Locked: f.o.Locked, Effects: Effects{Messages: s.news.list}}
 	if s.micros != f.Tx.lastMicros {
 		r.Micros, r.Began = s.micros, f.revision
 	}
@@ -60,7 +144,7 @@ func (f *Fork) Result() (r Result, drafts []mvcc.Draft) {
 			r.Scripts = append(r.Scripts, [2]string{row[len(scriptRow):], t.text})
 		}
 	}
-	return r, drafts
+	return r, outcome
 }
 
 // Fork returns the fork on which the request runs, or nil if it runs in apply.
@@ -69,8 +153,54 @@ func (tx *Tx) Fork() *Fork { return tx.space.fork }
 // Fork returns the fork that the view reads, or nil.
 func (v *View) Fork() *Fork { return v.space.fork }
 
-// Stopped reports whether nobody needs the result any more.
-func (f *Fork) Stopped() bool { return f.stop() }
+// RunLimits returns the limits of one run of a script in this request.
+func (tx *Tx) RunLimits() ScriptLimits {
+	if f := tx.space.fork; f != nil {
+		return f.RunLimits()
+	}
+	return tx.ScriptLimits()
+}
+
+// RunLimits returns the limits of one run of a script on the fork.
+func (f *Fork) RunLimits() ScriptLimits {
+	return f.Space.relaxed(f.Tx.ScriptLimits(), f.o.ScriptBytes)
+}
+
+// countKeys is View.Len on a fork. The fork has no queues of deadlines, so it asks the real ones
+// which keys may have expired.
+func (f *Fork) countKeys(v *View) int {
+	n := v.mv.Len(v.ks)
+	db, ok := f.Source(v.ks)
+	if !ok {
+		return n
+	}
+	for _, key := range f.expiredKeys(db) {
+		if it, ok := v.mv.Lookup(v.ks, key); ok && !v.live(&it) {
+			n--
+		}
+	}
+	return n
+}
+
+// expiredKeys returns the keys of a real database that are past their deadline, or have fields that are.
+func (f *Fork) expiredKeys(db uint32) (keys [][]byte) {
+	s := f.real
+	s.Store.RLock()
+	defer s.Store.RUnlock()
+	ks, listed := s.Store.View().Keyspace(db), map[mvcc.Ref]bool{}
+	for _, q := range []*lease.Queue[mvcc.Ref]{s.due.queues[ks], s.fields.queues[ks]} {
+		if q == nil {
+			continue
+		}
+		q.Due(f.Tx.now, func(_ int64, ref mvcc.Ref) bool {
+			if _, it, ok := s.Store.ByRef(ref); ok && !listed[ref] {
+				listed[ref], keys = true, append(keys, bytes.Clone(it.Key))
+			}
+			return true
+		})
+	}
+	return keys
+}
 
 // unstamped stands for a revision that a fork cannot know.
 const unstamped = math.MaxUint64
@@ -82,66 +212,3 @@ func (tx *Tx) stamp() mvcc.Revision {
 	}
 	return tx.mv.Revision()
 }
-
-// Try makes the request a trial. Its commands fail when it has made about that many changes, or has taken that many steps; 0 is any number
-// of steps. Then TooLarge is true, and the caller has to undo the request.
-func (tx *Tx) Try(changes, steps int64) {
-	tx.allowance.Try(changes)
-	if steps > 0 {
-		tx.space.budget.trial = steps
-		tx.space.budget.limit = min(steps, tx.space.budget.limit)
-	}
-}
-
-// Expect ends a trial at once if it is too small for n changes.
-func (tx *Tx) Expect(n int) { tx.mv.Expect(n) }
-
-// expectPops is Expect for a pop, which is large even if its only change is the end of its key.
-func (tx *Tx) expectPops(n int) {
-	if tx.Since(SemanticsOfLongPops) {
-		tx.mv.Expect(n)
-	}
-}
-
-// TrialSteps returns how many steps a script may take if the request is a trial, or 0.
-func (tx *Tx) TrialSteps() int64 { return tx.space.budget.trial }
-
-// FailTrial says that a script has taken more than TrialSteps.
-func (tx *Tx) FailTrial() { tx.space.budget.spent += tx.space.budget.trial + 1 }
-
-// TooLarge reports whether a trial has exceeded its bounds.
-func (tx *Tx) TooLarge() bool {
-	b := &tx.space.budget
-	return tx.allowance.Failed() || b.trial > 0 && b.spent > b.limit
-}
-
-// Forget undoes a trial, with its messages about missing keys and its count of look-ups.
-func (tx *Tx) Forget() {
-	tx.Rollback(Mark{news: tx.newsBefore, micros: tx.lastMicros})
-	tx.space.news.cut(tx.newsBefore)
-	tx.lookups = Lookups{}
-}
-
-// Size returns how many elements a key has, or for how many its string counts. It does not count as a look-up.
-func (v *View) Size(key []byte) int {
-	it, ok := v.mv.Lookup(v.ks, key)
-	if ok && it.Type.HasElements() {
-		return v.mv.Collection(it).Len()
-	}
-	return it.Len / BytesOfChange
-}
-
-// ForkChanged reports whether a request on a fork has made changes since a mark.
-func (tx *Tx) ForkChanged(since *Mark) bool { return tx.space.fork.Progress() != since.progress }
-
-// Spending is what a request has taken of its budget and its allowance.
-type Spending struct {
-	budget    Budget
-	allowance mvcc.Allowance
-}
-
-// Spending returns what the request has taken so far.
-func (tx *Tx) Spending() Spending { return Spending{tx.space.budget, tx.allowance} }
-
-// SetSpending continues from what the same request had taken on an earlier fork.
-func (tx *Tx) SetSpending(s Spending) { tx.space.budget, tx.allowance = s.budget, s.allowance }

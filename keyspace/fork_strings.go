@@ -7,9 +7,6 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// BytesOfChange is about how many bytes of a string count as one change in a trial.
-const BytesOfChange = 400
-
 // addToString is AddToDraft for a string. It skips edits that do not fit, which Accept notices.
 func (tx *Tx) addToString(key []byte, edits []mvcc.Edit) {
 	if _, ok := tx.mv.Lookup(mvcc.DraftSpace, key); !ok {

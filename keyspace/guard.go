@@ -35,6 +35,10 @@ func (tx *Tx) Holds(g *Guard) bool {
 	mv := tx.mv.View()
 	ks := mv.Keyspace(g.DB)
 	it, live := mv.Lookup(ks, g.Key)
+	if len(tx.space.locks) > 0 { // time may stand still in one database and not in the other
+		defer tx.Select(tx.db)
+		tx.Select(g.DB)
+	}
 	live = live && !tx.space.ended(it.Attr, tx.passed) && !tx.hollow(it)
 	switch {
 	case g.Exact && live:

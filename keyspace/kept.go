@@ -14,27 +14,12 @@ import (
 // keptMax is how many reads may wait with their keys. Further ones run in apply.
 const keptMax = 4096
 
-// What keeping counts for. The read itself counts when it runs.
-const (
-	stepsOfKeeping = 30_000 // so that the least budgets end before keptMax
-	stepsOfKept    = 400    // for each key
-)
-
-// KeepingSteps returns what it counts for to keep so many keys.
-func KeepingSteps(keys int) int64 { return stepsOfKeeping + int64(keys)*stepsOfKept }
-
-// SharedBudget returns the Budget of the view's kept keys, or nil.
-func (v *View) SharedBudget() *Budget {
-	if v.kept == nil {
-		return nil
-	}
-	return v.kept.Budget
-}
+// HasKeptKeys reports whether the view comes from Space.Resume.
+func (v *View) HasKeptKeys() bool { return v.kept != nil }
 
 // KeptKeys is some keys as they were at one moment. It ends with Space.Resume or Drop.
 type KeptKeys struct {
-	Budget *Budget // shared by the reads of one transaction, which run one after the other; nil for other reads
-	Looked bool    // a write has counted the look-up already
+	Looked bool // a write has counted the look-up already
 
 	set  *keptSet
 	db   uint32

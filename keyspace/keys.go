@@ -102,9 +102,7 @@ func (tx *Tx) Flush() {
 
 // FlushAll empties every database.
 func (tx *Tx) FlushAll() {
-	for _, b := range tx.mv.View().Databases() {
-		tx.mv.Flush(b.Database)
-	}
+	tx.mv.FlushAll()
 	tx.Select(tx.db)
 }
 
@@ -125,6 +123,9 @@ const overdueMax = 10_000
 func (v *View) Len() int {
 	if v.space.foreign != nil {
 		return v.ownLen()
+	}
+	if f := v.space.fork; f != nil {
+		return f.countKeys(v)
 	}
 	n := v.mv.Len(v.ks)
 	if v.past {

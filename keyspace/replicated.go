@@ -17,7 +17,11 @@ func (tx *Tx) ReplicatedView() View {
 func (tx *Tx) Took(v *View) { tx.loaded = v.loaded }
 
 // Select makes db the database of later reads.
-func (v *View) Select(db uint32) { v.db, v.ks = db, v.mv.Keyspace(db) }
+func (v *View) Select(db uint32) {
+	if v.db, v.ks = db, v.mv.Keyspace(db); v.running[0] != 0 {
+		v.now, v.estimate = v.space.TimeIn(db, v.running[0]), v.space.TimeIn(db, v.running[1])
+	}
+}
 
 // microsRow is the m row with the last time in microseconds that a script was given: eight bytes, big endian.
 const microsRow = "micros"
@@ -34,7 +38,7 @@ func (tx *Tx) Micros() int64 {
 }
 
 // Micros returns the time for read-only scripts.
-func (v *View) Micros() int64 { return v.estimate * 1000 }
+func (v *View) Micros() int64 { return max(v.estimate, v.running[1]) * 1000 }
 
 func (s *Space) loadMicros() {
 	if row := s.Store.Meta(microsRow); len(row) == 8 {

@@ -305,16 +305,24 @@ type ScriptLimits struct {
 	Redis74      bool // redis.REDIS_VERSION is 7.4: SemanticsOfRelease4 is in force
 }
 
-func defaultScriptLimits() ScriptLimits { return ScriptLimits{Steps: 200_000_000, Bytes: 128 << 20} }
+// The limits of a script that runs in the log, and of compiling one, while the directives are 0.
+const (
+	DefaultScriptSteps = 200_000_000
+	DefaultScriptBytes = 128 << 20
+)
+
+func defaultScriptLimits() ScriptLimits {
+	return ScriptLimits{Steps: DefaultScriptSteps, Bytes: DefaultScriptBytes}
+}
 
 func (l *ScriptLimits) use(name, value string) {
 	n, err := strconv.ParseInt(value, 10, 64)
 	switch {
 	case err != nil:
 	case name == "script-steps-max":
-		l.Steps = n
+		l.Steps = cmp.Or(n, DefaultScriptSteps)
 	case name == "script-memory-max":
-		l.Bytes = n
+		l.Bytes = cmp.Or(n, DefaultScriptBytes)
 	}
 }
 

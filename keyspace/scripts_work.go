@@ -48,14 +48,3 @@ func (b *Budget) Settle(before, steps int64) {
 		b.spent = before + steps
 	}
 }
-
-// Limit returns the steps of the request, with those for the keys that it has used so far.
-func (b *Budget) Limit() int64 {
-	if b == nil {
-		return requestStepsMost
-	}
-	if len(b.waiting) > 0 {
-		b.addGrants()
-	}
-	return b.limit
-}

@@ -78,6 +78,8 @@ type Space struct {
 	scratch []byte        // buffer for building values before they are stored
 	pending PendingEditor // the editor of all requests: one is applied at a time
 
+	locks []databaseLock // change only under the store's lock
+
 	fork *Fork // nil for the real keys
 }
 
@@ -88,6 +90,7 @@ func Open(store *mvcc.Store) *Space {
 	s.loadTexts()
 	s.loadUsers()
 	s.loadMicros()
+	s.loadLocks()
 	s.loadOrigins()
 	s.loadLeases()
 	s.loadDeadlines()

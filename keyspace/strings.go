@@ -277,8 +277,8 @@ func (tx *Tx) splices(it *mvcc.Item) bool {
 func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
 	it = tx.stretch(key, it, offset+len(part))
 	if tx.splices(&it) {
-		if it.Cold && tx.Fork() != nil { // a fork cannot change it, so it need not copy it
-			panic(mvcc.ErrNoFork)
+		if f := tx.Fork(); it.Cold && f != nil { // before it is copied
+			f.MayRewriteString(it.Len)
 		}
 		tx.work.more(min(it.Len/8, offset-it.Len)) // after a gap of an eighth of its length, the string moves
 		tx.work.more(2 * stepsOfChange)            // for the row of the part, and the bytes that it overwrites

@@ -11,7 +11,7 @@ type Tx struct {
 	mv         *mvcc.Tx
 	batch      *mvcc.Batch
 	now        int64
-	passed     int64 // deadlines up to it have passed: now, but for a request that follows another server; see Follow
+	passed     int64 // deadlines up to it have passed: now, but see Follow and Space.TimeIn
 	counted    int64 // from when time to live is counted; see CountFrom
 	rng        rng
 	views      rng // seeds of views, which only affect replies
@@ -56,6 +56,7 @@ func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 	tx.allowance = mvcc.Allow(s.bounds.resultBytes)
 	tx.work.steps = &tx.steps
 	s.budget.Reset(s.bounds.requestSteps)
+	s.budget.hasDebts = !tx.Since(SemanticsOfRelease4)
 	tx.overdue = s.due.reached(now) || s.fields.reached(now)
 	if s.hearing {
 		tx.told = s.classes
@@ -67,6 +68,9 @@ func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 // Select makes db the database of the following calls.
 func (tx *Tx) Select(db uint32) {
 	tx.db, tx.ks = db, tx.mv.Keyspace(db)
+	if len(tx.space.locks) > 0 && !tx.follows() {
+		tx.passed = tx.space.TimeIn(db, tx.now)
+	}
 }
 
 // Database returns the number of the selected database.
@@ -212,7 +216,7 @@ func (tx *Tx) Rollback(m Mark) {
 	tx.space.micros = m.micros
 	tx.space.news.takeBack(m.news)
 	if f := tx.space.fork; f != nil {
-		f.Rollback(m.progress)
+		f.Rollback(m.mv, m.progress)
 		return
 	}
 	tx.mv.Rollback(m.mv)
@@ -255,6 +259,31 @@ func (tx *Tx) Progress() int {
 
 // Commit makes the request's changes one main revision and updates the deadlines. A request without changes takes no revision.
 func (tx *Tx) Commit() (main uint64, changed bool) {
+	tx.settle()
+	if tx.configured {
+		tx.batch.SetMeta(configRow, appendConfig(nil, tx.space.Config()))
+	}
+	return tx.mv.Commit()
+}
+
+// Spill frees the memory of the changes so far, which cannot be undone afterwards: see
+// mvcc.Tx.Spill. notify gets these changes first.
+func (tx *Tx) Spill(notify func([]mvcc.Change)) {
+	tx.settle()
+	notify(tx.mv.Changes())
+	tx.mv.Spill()
+	tx.tracked, tx.undo = 0, tx.undo[:0]
+}
+
+// SpillAsItGoes lifts all limits, and has Spill called about every thousand changes. It is for a
+// single command that only removes data, and returns its errors before its first change.
+func (tx *Tx) SpillAsItGoes(notify func([]mvcc.Change)) {
+	tx.allowance, tx.space.budget.limit = mvcc.Allow(unlimited), unlimited
+	tx.allowance.Checkpoints(func(int) { tx.Spill(notify) })
+}
+
+// settle makes the changes so far final for everything that Space has in addition to the store.
+func (tx *Tx) settle() {
 	tx.track()
 	changes, binds := tx.mv.Changes(), false
 	for i := range changes {
@@ -268,11 +297,10 @@ func (tx *Tx) Commit() (main uint64, changed bool) {
 	if binds {
 		tx.space.dropUnbound()
 	}
-	if tx.configured {
-		tx.batch.SetMeta(configRow, appendConfig(nil, tx.space.Config()))
+	if len(tx.space.locks) > 0 {
+		tx.breakLocksBy(changes)
 	}
 	clear(tx.undo)
-	return tx.mv.Commit()
 }
 
 // Abort undoes everything.

@@ -21,8 +21,9 @@ type View struct {
 
 	space      *Space
 	mv         mvcc.View
-	now        int64 // applied log time
-	estimate   int64 // this node's estimate of log time, at least now
+	now        int64    // applied log time
+	estimate   int64    // this node's estimate of log time, at least now
+	running    [2]int64 // now and estimate in a database that is not locked; zero if there was no lock when the view was made
 	db         uint32
 	ks         mvcc.Keyspace
 	past       bool // the view is at a revision, where only tombstones end a key
@@ -61,9 +62,14 @@ const (
 
 // View returns the present state of database db. now is applied log time and estimate is this node's own, both in milliseconds. mayLoad allows
 // reads of the disk.
-func (s *Space) View(db uint32, now, estimate int64, mayLoad bool) View {
+func (s *Space) View(db uint32, now, estimate int64, mayLoad bool) (v View) {
 	mv := s.Store.View()
-	return View{space: s, mv: mv, now: now, estimate: max(now, estimate), db: db, ks: mv.Keyspace(db), mayLoad: mayLoad}
+	v = View{space: s, mv: mv, now: now, estimate: max(now, estimate), db: db, ks: mv.Keyspace(db), mayLoad: mayLoad}
+	if len(s.locks) > 0 {
+		v.running = [2]int64{v.now, v.estimate}
+		v.Select(db)
+	}
+	return v
 }
 
 // At returns the state of database db as of the end of a main revision. It may always read the disk. The errors are mvcc's ErrCompacted and

@@ -84,7 +84,11 @@ func (v *View) Seeks() { v.work.more(2 * stepsOfSort) }
 func (v *View) Read(bytes int) { v.work.read(bytes) }
 
 // Copies counts bytes that a command is about to copy, for its reply or its result.
-func (tx *Tx) Copies(bytes int) { tx.work.more(bytes / bytesCopiedOfStep) }
+func (tx *Tx) Copies(bytes int) {
+	if tx.work.more(bytes / bytesCopiedOfStep); tx.space.fork != nil {
+		tx.allowance.Allocates(bytes)
+	}
+}
 
 // stepsOfTry is for each byte of a pattern that is tried.
 const stepsOfTry = 2

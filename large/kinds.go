@@ -2,20 +2,17 @@ package large
 
 import (
 	"bytes"
-	"hash/maphash"
 	"math"
-	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/sm"
 )
 
 // Kind says why a write with few arguments may be large.
 type Kind uint8
 
 const (
-	Searches Kind = iota + 1 // it passes or removes any number of elements of its key
+	Searches Kind = iota + 1 // it passes or removes any number of elements of its keys
 	Pops                     // it takes as many as an argument says
 	Combines                 // it makes a key from others
 	Restores                 // it makes a key from a dump
@@ -35,7 +32,7 @@ func KindOf(s *command.Spec) Kind {
 		return Restores
 	case "SPOP", "ZPOPMIN", "ZPOPMAX", "ZMPOP", "BZMPOP", "LPOP", "RPOP", "LMPOP", "BLMPOP", "LMOVEM", "BLMOVEM", "XREADGROUP", "XAUTOCLAIM":
 		return Pops
-	case "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX", "LREM", "LINSERT", "DELCONSUMER", "DESTROY":
+	case "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX", "LREM", "LINSERT", "PFMERGE", "DELCONSUMER", "DESTROY":
 		return Searches
 	case "COPY", "BITOP", "SORT", "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE",
 		"GEOSEARCHSTORE", "GEORADIUS", "GEORADIUSBYMEMBER":
@@ -82,8 +79,12 @@ func (k Kind) Way(s *command.Spec, args [][]byte, few int) Way {
 	return 0
 }
 
-// BytesOfString is how many bytes of a string in a request count as one change.
-const BytesOfString = 256
+// BytesOfString is how many bytes of a string in a request count as one change, and BytesOfRequest
+// how many bytes of any request.
+const (
+	BytesOfString  = 256
+	BytesOfRequest = 1 << 10
+)
 
 // BringsLongString reports whether a command gives a key a new value that is large by its length.
 func BringsLongString(s *command.Spec, args [][]byte, few int) bool {
@@ -116,11 +117,12 @@ func count(s *command.Spec, args [][]byte) int64 {
 	return n
 }
 
+// argumentsOfElement returns how many arguments of a command make one change.
 func argumentsOfElement(s *command.Spec) int {
 	switch s.Name {
-	case "XDEL", "XDELEX", "XACK", "XACKDEL", "XNACK", "XCLAIM":
+	case "DEL", "UNLINK", "XDEL", "XDELEX", "XACK", "XACKDEL", "XNACK", "XCLAIM":
 		return 1
-	case "HSET", "HMSET", "HSETEX", "ZADD":
+	case "MSET", "MSETNX", "MSETEX", "HSET", "HMSET", "HSETEX", "ZADD":
 		return 2
 	case "GEOADD":
 		return 3
@@ -132,22 +134,51 @@ func argumentsOfElement(s *command.Spec) int {
 	return math.MaxInt // its arguments are no elements
 }
 
-// Elements returns how many elements the keys of a command have now. For commands that are frequent it returns 0 rather than wait for apply,
-// unless mayWait allows that.
-func (k Kind) Elements(m *sm.Machine, db uint32, s *command.Spec, args [][]byte, mayWait func() bool) (n int) {
-	locked := m.TryRLock()
-	if !locked && (k == Searches || s.Group == "stream") && !mayWait() {
-		return 0
+// onlyRemoves reports whether a command adds no data, and returns its errors before its first change.
+func onlyRemoves(s *command.Spec) bool {
+	switch s.Name {
+	case "DEL", "UNLINK", "HDEL", "SREM", "SPOP", "ZREM", "ZREMRANGEBYSCORE", "ZREMRANGEBYRANK", "ZREMRANGEBYLEX",
+		"ZPOPMIN", "ZPOPMAX", "ZMPOP", "LREM", "LPOP", "RPOP", "LMPOP", "XDEL":
+		return true
 	}
-	defer m.RUnlock()
-	if !locked && !m.RLock() {
-		return 0
+	return false
+}
+
+// The reads of a MULTI block run on one member only. So a limit that one of them exceeds in the log
+// could not roll back the block's writes. A block whose reads may come near a limit runs in the
+// background from the start.
+const (
+	// SlowReadsMax is how many reads that do not take constant time a block in the log may have.
+	SlowReadsMax = 1000
+
+	combinedKeysMax = 16      // of one union, intersection or difference in such a block
+	readArgsMax     = 4000    // of any read in such a block
+	patternBytesMax = 1 << 10 // of one of its scans
+)
+
+// MayExceedLimits reports whether the work of a read is not bounded by the size of a few keys, or
+// cannot be deferred.
+func MayExceedLimits(s *command.Spec, args [][]byte, few int) bool {
+	if !s.Forks() {
+		return false
 	}
-	view := m.View(db, 0, false)
-	for _, at := range s.Keys.Positions(nil, args) {
-		n += view.Size(args[at])
+	switch s.Name {
+	case "SORT_RO", "LCS":
+		return true
+	case "SUNION", "SINTER", "SDIFF", "SINTERCARD", "ZUNION", "ZINTER", "ZDIFF", "ZINTERCARD", "XREAD":
+		return len(args) > combinedKeysMax
+	case "SRANDMEMBER", "HRANDFIELD", "ZRANDMEMBER":
+		n, _ := keyspace.ParseInt(args[min(2, len(args)-1)])
+		return len(args) > 2 && n < -int64(few)
+	case "SCAN", "SSCAN", "HSCAN", "ZSCAN":
+		for i := 2; i < len(args); i++ {
+			n, _ := keyspace.ParseInt(args[i])
+			if len(args[i]) > patternBytesMax || s.Name == "SCAN" && n > SlowReadsMax {
+				return true
+			}
+		}
 	}
-	return n
+	return s.Flags&command.Long != 0 || len(args) > readArgsMax
 }
 
 // stepsOfChange is how many steps a trial may take for each change that it may make.
@@ -155,31 +186,3 @@ const stepsOfChange = 100
 
 // Steps returns the steps of a trial that may make so many changes.
 func Steps(changes int) int { return min(changes, math.MaxInt32/stepsOfChange) * stepsOfChange }
-
-// Scripts remembers which scripts were not large, by the argument that names them. It may forget some. Any goroutine may use it.
-type Scripts struct {
-	seed   maphash.Seed
-	hashes [4096]atomic.Uint64
-}
-
-func (s *Scripts) place(name []byte) (*atomic.Uint64, uint64) {
-	hash := maphash.Bytes(s.seed, name)
-	return &s.hashes[hash%uint64(len(s.hashes))], hash
-}
-
-// Trust notes that a script counts as small, until it becomes a job.
-func (s *Scripts) Trust(name []byte) {
-	at, hash := s.place(name)
-	at.Store(hash)
-}
-
-// Trusted reports whether a script counts as small.
-func (s *Scripts) Trusted(name []byte) bool {
-	at, hash := s.place(name)
-	return at.Load() == hash
-}
-
-func (s *Scripts) distrust(name []byte) {
-	at, hash := s.place(name)
-	at.CompareAndSwap(hash, 0)
-}

@@ -1,14 +1,15 @@
-// Package large runs requests beside the log that would keep all other clients waiting if they ran in apply. docs/design/large.md has the
-// reasons.
+// Package large runs requests in the background that would keep all other clients waiting if they
+// ran in apply. docs/design/large.md has the reasons.
 //
 //	trial    SUNIONSTORE d a b     apply undoes it after large-request-changes changes, on all members alike
 //	hold     d a b                 nodes delay the writes of their clients to these keys (holds.go)
-//	                               this node runs the command on a fork, without a lock (sm.Machine.Fork)
+//	                               this node runs the command on a fork, without the store's lock (sm.Machine.Fork)
 //	part     3,000 members         for a draft, which nobody sees. Writes of others go between the parts
 //	part     ...
 //	result                         if d, a and b are unchanged, the draft becomes d, at one revision
 //
-// A request that cannot take this way goes to the log as it is. So nothing is refused for being large.
+// A request that depends on a whole database locks that instead of holding keys. A request that
+// cannot run on a fork goes to the log as it is. Only time and memory refuse one (monitor.go).
 //
 // # Goroutines
 //
@@ -18,15 +19,17 @@ package large
 
 import (
 	"context"
-	"hash/maphash"
+	"errors"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -34,18 +37,6 @@ const (
 	// A node runs a job at a time for each memoryOfJob bytes that it has. A job has its result in memory, and the values of its script.
 	memoryOfJob = 512 << 20
 	jobsMax     = 4
-
-	forksMax = 3 // of one job, while its keys change all the same
-
-	// holdRounds is how many entries a job waits for before it reads. The first tells the nodes which keys to hold. Each may have one batch under
-	// way and one open then.
-	holdRounds = 3
-
-	// A part has an element for each timeOfElement that an entry takes anyway, so that slow disks and links get fewer and larger parts. See
-	// mvcc.Draft.Cost for elements that count more.
-	timeOfElement = 500 * time.Nanosecond
-	partLeast     = 3000
-	partMost      = 40_000
 )
 
 // Options are what a Runner needs of its node.
@@ -63,8 +54,8 @@ type Options struct {
 // Client is the sender of a large request. Its methods run on a goroutine of the job.
 type Client interface {
 	// Propose takes a request to the log in the client's name, and waits for the outcome. It returns false if the request was undone. Otherwise
-	// the client has its reply. large is for its op.
-	Propose(request []byte, large *sm.Large) bool
+	// the client has its reply. large is for its op, and trial says that the request may be undone.
+	Propose(request []byte, large *sm.Large, trial bool) bool
 	// Refuse answers a request that had no effect.
 	Refuse(reply []byte)
 }
@@ -73,10 +64,12 @@ type Client interface {
 type Runner struct {
 	Beside  atomic.Int64 // jobs that ended on a fork
 	InApply atomic.Int64 // jobs that went to the log as they were
-	Scripts Scripts
 
-	o     Options
-	slots chan struct{}
+	o         Options
+	slots     chan struct{}
+	exclusive sync.RWMutex // shared by the jobs that run; a job that needs all memory has it alone. Taken after a slot
+	forkBytes atomic.Int64 // memory of all forks
+	started   atomic.Int64 // jobs that have got a slot so far
 }
 
 // New returns a Runner.
@@ -85,7 +78,7 @@ func New(o Options) *Runner {
 	if o.Memory > 0 {
 		jobs = min(max(o.Memory/memoryOfJob, 1), jobsMax)
 	}
-	return &Runner{Scripts: Scripts{seed: maphash.MakeSeed()}, o: o, slots: make(chan struct{}, jobs)}
+	return &Runner{o: o, slots: make(chan struct{}, jobs)}
 }
 
 // job is a request at work.
@@ -94,37 +87,83 @@ type job struct {
 	sm.Job
 	client Client
 	trip   time.Duration // the shortest time that one of its entries took
+	ran    time.Duration // on forks so far
+	bytes  int64         // its part of Runner.forkBytes
+
+	// How the next attempt runs. Each that fails widens these.
+	keys      []mvcc.Seen // to hold
+	locks     bool        // it locks db
+	db        uint32      // or mvcc.AllDatabases
+	copyAll   bool
+	alone     bool
+	conflicts int
 }
 
 // Start begins a job and returns at once. The client gets one reply, unless the node ends first.
 func (r *Runner) Start(request sm.Job, c Client) {
 	j := &job{Runner: r, Job: request, client: c, trip: time.Hour}
-	j.ID = rand.Uint64()
 	go j.run()
 }
 
 func (j *job) run() {
-	var keys []mvcc.Seen
-	var forks bool
-	if j.heavy(func() { keys, forks = j.o.Machine.Plan(&j.Job) }); !forks {
+	err := j.plan()
+	if err == nil {
+		err = j.runInSlot()
+	}
+	switch {
+	case err == nil, j.o.Life.Err() != nil:
+	case errors.Is(err, mvcc.ErrNoFork), errors.Is(err, keyspace.ErrNoMemory) && j.onlyRemoves():
 		j.inApply()
-		return
+	default:
+		j.client.Refuse(j.ErrorReply(err))
 	}
-	for _, name := range j.Job.Scripts {
-		j.Runner.Scripts.distrust(name)
-	}
-	j.slots <- struct{}{}
-	defer func() { <-j.slots }()
-	life, end := context.WithCancel(j.o.Life)
-	defer end()
-	j.o.Holds.claim(life, j.ID, keys)
-	go j.keepAlive(life)
+}
+
+func (j *job) plan() (err error) {
 	j.heavy(func() {
-		if !j.attempts(keys) {
-			j.o.Holds.Set(j.ID, nil, false)
-			j.submit(sm.AppendGiveUp(nil, j.ID))
+		var forks bool
+		if j.keys, forks = j.o.Machine.Plan(&j.Job); !forks {
+			err = mvcc.ErrNoFork
 		}
 	})
+	if err == nil && len(j.keys) > mvcc.ForkKeysMax {
+		for _, k := range j.keys {
+			err = j.widen(k.DB)
+		}
+		j.keys = nil
+	}
+	return err
+}
+
+// runInSlot returns nil if the client has its reply. A job that lacks memory runs again alone, if
+// that gives it more.
+func (j *job) runInSlot() error {
+	j.slots <- struct{}{}
+	defer func() { <-j.slots }()
+	number, others := j.started.Add(1), len(j.slots) > 1
+	j.exclusive.RLock()
+	err := j.runHolding()
+	j.exclusive.RUnlock()
+
+	scriptMayGrow := j.o.Conf.Bytes("script-memory-max") == 0 && j.share(shareScriptAlone) > keyspace.DefaultScriptBytes
+	others = others || j.started.Load() > number
+	if j.alone = command.ExceedsScriptMemory(err) && scriptMayGrow || errors.Is(err, keyspace.ErrNoMemory) && others; !j.alone {
+		return err
+	}
+	j.exclusive.Lock()
+	defer j.exclusive.Unlock()
+	return j.runHolding()
+}
+
+// runHolding makes the job's attempts while other nodes know of it.
+func (j *job) runHolding() (err error) {
+	j.ID = rand.Uint64()
+	ctx, cancel := context.WithCancel(j.o.Life)
+	defer cancel()
+	j.o.Holds.claim(ctx, j.ID, j.keys)
+	go j.keepAlive(ctx, j.ID)
+	j.heavy(func() { err = j.attempts() })
+	return err
 }
 
 func (j *job) heavy(work func()) {
@@ -136,116 +175,23 @@ func (j *job) heavy(work func()) {
 	<-done
 }
 
+// inApply sends the request to the log as it is. A command that only removes data has no limits
+// there, and takes little memory.
 func (j *job) inApply() {
 	j.InApply.Add(1)
-	j.client.Propose(j.Request, &sm.Large{})
-}
-
-// attempts answers the client in one way or another. It returns true if that was by a result.
-func (j *job) attempts(keys []mvcc.Seen) bool {
-	for range forksMax {
-		if !j.hold(keys) {
-			return j.noQuorum()
-		}
-		f := j.o.Machine.Fork(&j.Job, j.o.Estimate(), rand.Uint64(), func() bool { return j.o.Life.Err() != nil })
-		if f == nil {
-			break
-		}
-		keys = f.Seen()
-		killed, fits, fresh := f.Killed(), j.fits(f), j.o.Machine.UpToDate(f)
-		written := killed == nil && fits && fresh && j.write(f)
-		switch f.Close(); {
-		case j.o.Life.Err() != nil:
-			return false
-		case killed != nil:
-			j.client.Refuse(killed)
-			return false
-		case !fits:
-			j.inApply()
-			return false
-		case !fresh:
-		case !written:
-			return j.noQuorum()
-		case j.client.Propose(f.Result, &sm.Large{Fork: f}):
-			j.Beside.Add(1)
-			return true
-		}
+	request := j.Request
+	if j.onlyRemoves() {
+		request = append(sm.AppendRemoval(nil), request...)
 	}
-	j.inApply()
-	return false
+	j.client.Propose(request, &sm.Large{}, false)
 }
 
-// noQuorum refuses the request, which has no effect without its result.
-func (j *job) noQuorum() bool {
-	j.client.Refuse(commit.NoQuorum.Append(nil, resp.RESP2))
-	return false
+// onlyRemoves reports whether the job may run as a removal: see sm.AppendRemoval.
+func (j *job) onlyRemoves() bool {
+	limited := j.o.Conf.Bytes("max-result-size") > 0 || j.o.Conf.Int("request-steps-max") > 0
+	return j.Command != nil && onlyRemoves(j.Command) && !limited && j.isRelease4()
 }
 
-func (j *job) hold(keys []mvcc.Seen) bool {
-	for range holdRounds {
-		start := time.Now()
-		if !j.await(j.submit(sm.AppendHold(nil, j.ID, keys))) {
-			return false
-		}
-		j.trip, keys = min(j.trip, time.Since(start)), nil
-	}
-	return true
-}
-
-func (j *job) keepAlive(life context.Context) {
-	tick := time.NewTicker(holdLife / 3)
-	defer tick.Stop()
-	for {
-		select {
-		case <-life.Done():
-			return
-		case <-tick.C:
-			j.submit(sm.AppendHold(nil, j.ID, nil))
-		}
-	}
-}
-
-// fits reports whether maxmemory has room for the drafts and their history. If not, they would have keys evicted or writes refused, though
-// the request may even remove data.
-func (j *job) fits(f *sm.Fork) bool {
-	limit, m := j.o.Conf.View().Bytes("maxmemory"), j.o.Machine
-	if limit == 0 || f.Bytes() == 0 {
-		return true
-	}
-	defer m.RUnlock()
-	return m.RLock() && m.Space().Store.DataMemory().Used+2*f.Bytes() <= limit
-}
-
-// write fills the drafts. One part is under way while the next is made, so no entry has two.
-func (j *job) write(f *sm.Fork) bool {
-	var last <-chan bool
-	for part := range f.Parts(min(max(int(j.trip/timeOfElement), partLeast), partMost)) {
-		if last != nil && !j.await(last) {
-			return false
-		}
-		last = j.submit(part)
-	}
-	return last == nil || j.await(last)
-}
-
-// submit proposes a request. The channel tells whether it was applied.
-func (j *job) submit(request []byte) <-chan bool {
-	applied := make(chan bool, 1)
-	if j.o.Life.Err() == nil {
-		batch := j.o.Writer.Open(len(request), commit.Front{})
-		batch.Body = append(batch.Body, request...)
-		batch.Requests++
-		batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Owner: func(_ []byte, failed bool) { applied <- !failed }})
-		j.o.Writer.Done(batch, nil)
-	}
-	return applied
-}
-
-func (j *job) await(applied <-chan bool) bool {
-	select {
-	case ok := <-applied:
-		return ok
-	case <-j.o.Life.Done():
-		return false
-	}
+func (j *job) isRelease4() bool {
+	return j.o.Machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4)
 }

@@ -21,6 +21,19 @@ var errNoState = errors.New("the state of this node is not open")
 // IsShared tells whether a directive holds for the whole cluster.
 func IsShared(d *conf.Directive) bool { return d.Scope == conf.Cluster && d.Meaning == conf.Active }
 
+// ValueBefore4 returns the value of a directive as releases before 0.4.0 know it. They would take a
+// limit of 0 for scripts literally.
+func ValueBefore4(name, value string) string {
+	switch {
+	case value != "0":
+	case name == "script-steps-max":
+		return strconv.Itoa(keyspace.DefaultScriptSteps)
+	case name == "script-memory-max":
+		return strconv.Itoa(keyspace.DefaultScriptBytes)
+	}
+	return value
+}
+
 // ConfigRequest returns the request that puts directives of the whole cluster into the log.
 func ConfigRequest(pairs [][2]string) [][]byte {
 	args := [][]byte{[]byte(command.Configure)}

@@ -15,6 +15,28 @@ const changeCost = 1024
 type Allowance struct {
 	left   int64
 	beyond int64 // by how much Try has lowered left
+
+	checkpoint func(bytes int) // see Checkpoints; may be nil
+	unchecked  int             // bytes since its last call
+}
+
+// checkpointBytes is the distance between two checkpoints: about a thousand changes. Where a
+// transaction spills depends on it, so it never changes.
+const checkpointBytes = 1 << 20
+
+// Checkpoints has fn called whenever another megabyte is taken. It gets the bytes of the change
+// that is about to be made, and may panic as Take does.
+func (a *Allowance) Checkpoints(fn func(bytes int)) { a.checkpoint = fn }
+
+// Allocates announces n bytes that do not count for the allowance, but for its checkpoints.
+func (a *Allowance) Allocates(n int) {
+	if a == nil || a.checkpoint == nil {
+		return
+	}
+	if a.unchecked += n; a.unchecked >= checkpointBytes {
+		a.unchecked = 0
+		a.checkpoint(n)
+	}
 }
 
 // Allow returns an allowance of that many bytes.
@@ -55,6 +77,9 @@ func (a *Allowance) Take(n int) {
 	}
 	if a.left -= int64(n); a.left < 0 {
 		panic(ErrAllowance)
+	}
+	if a.checkpoint != nil {
+		a.Allocates(n)
 	}
 }
 

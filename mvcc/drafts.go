@@ -71,9 +71,11 @@ type WriteKind uint8
 const (
 	WriteDelete WriteKind = iota + 1
 	WriteNew              // a string, or an empty collection
-	WriteAttr             // new attributes for its collection
+	WriteAttr             // new attributes for its value
 	WriteEdits            // nothing
 	WriteDraft            // a draft becomes its value
+	WriteFlush            // no key: the database is emptied
+	WriteSwap             // no key: the database is exchanged with the one whose number is in Version
 )
 
 // Write is the change of one key, as data.
@@ -97,25 +99,41 @@ func (tx *Tx) Write(w *Write, draft []byte) bool {
 	switch it, _ := tx.Lookup(ks, w.Key); {
 	case w.Kind == WriteDelete:
 		return tx.Delete(ks, w.Key)
+	case w.Kind == WriteFlush:
+		tx.Flush(w.DB)
+	case w.Kind == WriteSwap && w.Version < DraftDatabase:
+		tx.Swap(w.DB, uint32(w.Version))
+	case w.Kind == WriteAttr && w.Attr.Type == String && it.Type == String && it.Ref != 0:
+		tx.SetAttr(ks, w.Key, w.Attr)
 	case w.Kind == WriteNew && w.Attr.Type == String:
 		tx.Put(ks, w.Key, w.Attr, w.Value)
-	case w.Kind == WriteDraft && w.Attr.Type == String:
-		return tx.adoptString(w, ks, draft)
+	case w.Kind == WriteDraft:
+		if ks == DraftSpace || !tx.HasDraft(draft, w.Attr.Type, w.Elements) {
+			return false
+		}
+		tx.Move(DraftSpace, draft, ks, w.Key, w.Attr)
 	case !w.Attr.Type.HasElements() || ks == DraftSpace:
 		return false
 	case w.Kind == WriteNew:
 		tx.Make(ks, w.Key, w.Attr)
-	case w.Kind == WriteDraft:
-		if from, _ := tx.Lookup(DraftSpace, draft); from.Type != w.Attr.Type || tx.s.elementCount(tx.s.collection(from.coll)) != w.Elements {
-			return false
-		}
-		tx.Move(DraftSpace, draft, ks, w.Key, w.Attr)
 	case it.Type != w.Attr.Type:
 		return false
 	case w.Kind == WriteAttr:
 		tx.SetAttr(ks, w.Key, w.Attr)
 	}
 	return true
+}
+
+// HasDraft reports whether a draft is there, and complete: n is what Draft.Len has returned.
+func (tx *Tx) HasDraft(key []byte, t Type, n int) bool {
+	it, ok := tx.Lookup(DraftSpace, key)
+	switch {
+	case !ok || it.Type != t:
+		return false
+	case t == String:
+		return int(it.patches) == n
+	}
+	return tx.s.elementCount(tx.s.collection(it.coll)) == n
 }
 
 // setVersion gives a cell the version that Write asks for.

@@ -3,35 +3,67 @@ package mvcc
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"math"
 )
 
-// A fork is a private store for one large request: see docs/design/large.md. It has no disk and no history, and it cannot undo a change.
-// It takes a key from the real store when the key is first looked up. A short string is copied then. A collection is only held (see Hold), and is
-// copied before its first change: see fork_elements.go.
+// A fork is a private store for one large request: see docs/design/large.md. It has no disk and no
+// history. It takes a key from the real store when the key is first looked up. A short string or a
+// small collection is copied then. A larger collection is only held (see Hold), and is copied
+// before its first change: see fork_elements.go.
 
-// ErrNoFork is the panic of a fork whose request has to run on the real store.
-var ErrNoFork = errors.New("the request cannot run on a fork")
+// Panics of a fork whose request has to start again in another way.
+var (
+	// ErrNoFork means that the request has to run on the real store.
+	ErrNoFork = errors.New("the request cannot run on a fork")
+	// ErrCopyTooLarge means that the fork would copy far more than the request has changed, and
+	// ForkOptions.CopyAll is not set.
+	ErrCopyTooLarge = errors.New("the request would copy a large value for few changes")
+)
+
+// NeedsLockError is the panic of a fork whose request depends on a whole database that is not
+// locked.
+type NeedsLockError struct{ DB uint32 }
+
+func (e NeedsLockError) Error() string { return fmt.Sprint("the request depends on database ", e.DB) }
+
+// AllDatabases stands for every database in a lock.
+const AllDatabases = math.MaxUint32
 
 const (
-	// ForkKeysMax is how many keys a fork may use. The entry that ends its request checks and writes them all at once.
+	// ForkKeysMax is how many keys of databases that are not locked a fork may use. The entry that
+	// ends its request names them all.
 	ForkKeysMax = 1000
-	// forkStringMax is the length of the longest string in that entry. For longer ones see fork_strings.go.
+	// forkStringMax is the length of the longest string in a Write. For longer ones see
+	// fork_strings.go.
 	forkStringMax = 512 << 10
 	// forkAhead is how far the revisions of a fork are above those of the real store, so that they differ.
-	forkAhead = 1 << 24
+	forkAhead = 1 << 32
 	// forkKeptBlock is the size of the pieces in which a fork keeps the names of changed elements.
 	forkKeptBlock = 64 << 10
+	// forkCopiedAtOnce is the size in bytes up to which a collection is copied when it is taken.
+	// To hold it would take about as much memory.
+	forkCopiedAtOnce = 2 << 10
+	// forkUnchangedMax is how many bytes a fork takes from a locked database before it drops the
+	// keys that it has only read.
+	forkUnchangedMax = 16 << 20
 )
 
 // ForkOptions bound the work of a fork.
 type ForkOptions struct {
-	Few     int // the weight of changes of one collection up to which they are noted one by one: see Edit.Weight
-	Changes int // how many changes the request is known to make at least
+	Few     int   // the weight of changes of one collection up to which it is never rewritten: see Edit.Weight
+	Changes int   // how many changes the request is known to make at least
+	Now     int64 // log time of the request
+	CopyAll bool  // values of any size may be copied
+
+	Locked   bool   // LockedDB does not change while the request runs, or its result is rejected
+	LockedDB uint32 // or AllDatabases
 
 	LongStrings bool // all members know drafts of strings
 
-	// Taking is called for each key that is taken, with the real store's lock held. It may panic with ErrNoFork.
-	Taking func(real View, it *Item)
+	// Taking is called for each key that is taken or listed, with the real store's lock held. It
+	// may panic with ErrNoFork.
+	Taking func(it *Item)
 }
 
 // Fork is for one goroutine, which holds no lock of the real store.
@@ -47,16 +79,20 @@ type Fork struct {
 	copied      int // elements
 	copiedBytes int64
 
-	keys  []forkKey // in the order of their first use
+	cells []forkCell       // in the order in which they were made
+	taken map[Keyspace]int // how many of them are taken from the real store
+	seen  []Seen           // keys of databases that are not locked
 	known map[forkName]bool
-	colls map[uint32]*forkCollection // by handle
-	held  []Collection
+	binds []Write // flushes and swaps, in order
 
-	last       *forkCollection // that notes has returned
-	lastHandle uint32
+	// dropUnchanged has not looked at the cells from this index on. They took that many bytes.
+	recentFrom, recentBytes int
+
+	colls      map[uint32]*forkCollection // those of the real store, by handle
+	held       []*Collection
+	heldOnDisk []*Collection // those of held that have cold values
 
 	strings []*lentString
-	loaded  int // bytes of their copies
 }
 
 type forkName struct {
@@ -64,23 +100,25 @@ type forkName struct {
 	key string
 }
 
-// forkKey is a key as the fork found it.
-type forkKey struct {
-	Seen
-	create Revision
-	handle uint32 // of its collection in the fork
+// forkCell is a key that a fork has taken or created.
+type forkCell struct {
+	ref   uint32
+	taken bool // the real store has the key
 }
 
 // Fork returns an empty fork. It needs RLock. Detach must follow before the store is closed, and then Close.
 func (s *Store) Fork(o ForkOptions) *Fork {
-	f := &Fork{real: s, o: o, base: s.current + forkAhead, known: map[forkName]bool{}, colls: map[uint32]*forkCollection{}}
+	f := &Fork{
+		real: s, o: o, base: s.current + forkAhead,
+		taken: map[Keyspace]int{}, known: map[forkName]bool{}, colls: map[uint32]*forkCollection{},
+	}
 	own := &Store{index: newIndex(s.seed, s.o.HeapMemory), current: f.base}
 	own.batch.s, own.batch.tx.s, own.batch.tx.b = own, own, &own.batch
 	own.fork, f.Store, f.Batch = f, own, &own.batch
 	return f
 }
 
-// Detach releases the collections of the real store. Only the results of Outcome may be used afterwards.
+// Detach releases the values of the real store. Only the Outcome may be used afterwards.
 func (f *Fork) Detach() {
 	for _, c := range f.held {
 		c.Release()
@@ -88,11 +126,29 @@ func (f *Fork) Detach() {
 	for _, s := range f.strings {
 		s.Release()
 	}
-	f.held, f.strings = nil, nil
+	f.held, f.heldOnDisk = nil, nil
 }
 
 // Close frees the fork's memory.
 func (f *Fork) Close() { f.Store.release() }
+
+// Bytes returns the memory of the fork's keys and values.
+func (f *Fork) Bytes() int64 { return f.Store.DataMemory().Used }
+
+// Source returns the database whose keys a keyspace of the fork shows. It returns false for a
+// keyspace that the request has made by a flush.
+func (f *Fork) Source(ks Keyspace) (db uint32, ok bool) { return uint32(ks - 1), ks < madeFirst }
+
+func (f *Fork) isLocked(db uint32) bool {
+	return f.o.Locked && (f.o.LockedDB == db || f.o.LockedDB == AllDatabases)
+}
+
+// RequireLock panics with NeedsLockError unless a database is locked.
+func (f *Fork) RequireLock(db uint32) {
+	if !f.isLocked(db) {
+		panic(NeedsLockError{db})
+	}
+}
 
 // missed is called for a key without a cell. It returns the cell that a fork makes for it, or 0.
 func (x *index) missed(sp *space, key []byte) uint32 {
@@ -104,43 +160,68 @@ func (x *index) missed(sp *space, key []byte) uint32 {
 
 // take returns the cell for a key that the fork does not have, or 0 if the real store did not have it either at its first use.
 func (f *Fork) take(sp *space, key []byte) uint32 {
-	if f.known[forkName{sp.id, string(key)}] {
+	db, ok := f.Source(sp.id)
+	locked := f.isLocked(db)
+	if !ok || !locked && f.known[forkName{sp.id, string(key)}] {
 		return 0
 	}
-	if len(f.keys) == ForkKeysMax {
-		panic(ErrNoFork)
+	if len(f.seen) == ForkKeysMax {
+		f.RequireLock(db)
 	}
-	f.known[forkName{sp.id, string(key)}] = true
+	ref, mod := f.takeCell(sp, db, key)
+	if !locked {
+		f.known[forkName{sp.id, string(key)}] = true
+		f.seen = append(f.seen, Seen{db, bytes.Clone(key), mod})
+	}
+	return ref
+}
+
+// takeCell makes the cell for a key of the real store. It returns 0 if there is no such key.
+func (f *Fork) takeCell(sp *space, db uint32, key []byte) (ref uint32, mod Revision) {
+	var lent Collection
+	var expired bool
+	s := f.Store
+	f.readReal(func(real View) {
+		it, ok := real.Lookup(real.Keyspace(db), key)
+		if !ok {
+			return
+		}
+		f.o.Taking(&it)
+		var c *cell
+		ref, c = s.create(sp, s.hash.name(key), key)
+		s.rise(sp, c, it.Mod, it.Attr)
+		c.createMain, c.createSub, c.version, mod = it.Create.Main, it.Create.Sub, it.Version, it.Mod
+		s.Access(Ref(ref), f.real.Accessed(it.Ref))
+		f.cells[len(f.cells)-1].taken = true
+		f.taken[sp.id]++
+		f.recentBytes += int(cellHead) + len(key)
+		switch {
+		case it.Len > forkStringMax:
+			f.lendString(ref, real, it)
+		case it.Type == String:
+			s.setValue(c, orNoFork(real.Load(it)), it.Mod)
+			f.recentBytes += it.Len
+		default:
+			lent, expired = orNoFork(real.Hold(it, noPause)), f.allFieldsDue(real, it)
+		}
+	})
+	if lent.hold != nil {
+		f.takeCollection(ref, lent, expired)
+	}
+	return ref, mod
+}
+
+// readReal calls fn with the real store's lock held.
+func (f *Fork) readReal(fn func(real View)) {
 	f.real.RLock()
 	defer f.real.RUnlock()
-	real, db := f.real.View(), uint32(sp.id-1) // a fork binds no database anew
-	it, ok := real.Lookup(real.Keyspace(db), key)
-	f.keys = append(f.keys, forkKey{Seen: Seen{db, bytes.Clone(key), it.Mod}, create: it.Create})
-	if !ok {
-		return 0
-	}
-	if it.Mod.Main >= f.base {
-		panic(ErrNoFork)
-	}
-	f.o.Taking(real, &it)
-	s := f.Store
-	ref, c := s.create(sp, s.hash.name(key), key)
-	s.rise(sp, c, it.Mod, it.Attr)
-	c.createMain, c.createSub, c.version = it.Create.Main, it.Create.Sub, it.Version
-	if it.Len > forkStringMax {
-		f.lendString(c, real, it)
-		return ref
-	}
-	if it.Type == String {
-		s.setValue(c, orNoFork(real.Load(it)), it.Mod)
-		return ref
-	}
-	lent := orNoFork(real.Hold(it, noPause))
-	handle := s.newCollection(it.Type, lent.ID)
-	s.collection(handle).flags |= collLent
-	f.held, *f.notes(handle) = append(f.held, lent), forkCollection{taken: true, lent: lent}
-	c.value, f.keys[len(f.keys)-1].handle = uint64(handle), handle
-	return ref
+	fn(f.real.View())
+}
+
+// allFieldsDue reports whether a real item is a hash whose fields have all expired.
+func (f *Fork) allFieldsDue(real View, it Item) bool {
+	last := real.LastDeadline(it)
+	return last != 0 && last <= f.o.Now
 }
 
 // noPause is the Pause of a reader that walks without the lock anyway.
@@ -156,52 +237,12 @@ func orNoFork[T any](v T, err error) T {
 
 // load reads the cold value of an element of a held collection. The element does not say of which, but each record is written only once.
 func (f *Fork) load(e *Element) []byte {
-	for i := len(f.held) - 1; i >= 0; i-- {
-		if f.held[i].hold.rows == nil { // it has no cold values
-			continue
-		}
-		if value, err := f.held[i].Load(e); err == nil {
+	for i := len(f.heldOnDisk) - 1; i >= 0; i-- {
+		if value, err := f.heldOnDisk[i].Load(e); err == nil {
 			return value
 		}
 	}
 	panic(ErrNoFork)
-}
-
-// edited notes a change of a collection, in place of its record and its past.
-func (f *Fork) edited(handle uint32, kind EditKind, side bool, e *Element) {
-	c, edit := f.notes(handle), Edit{Kind: kind, Name: e.Name, Value: e.Value}
-	if side && c.taken {
-		c.side += edit.Weight()
-	} else {
-		c.weight += edit.Weight()
-	}
-	if kind == EditRemove && !side {
-		c.removed++
-	}
-	if c.many = c.many || c.weight > f.o.Few || c.side > sideWeightMax; c.many {
-		c.edits = nil
-		return
-	}
-	c.edits = append(roomFor(c.edits, 1), Edit{kind, side, e.Major, bytes.Clone(e.Name), bytes.Clone(e.Value), e.Deadline})
-}
-
-// record is recordElement and recordElementGone on a fork.
-func (f *Fork) record(handle uint32, k *collection, kind EditKind, side bool, e *Element) {
-	rev := f.Batch.tx.Revision()
-	k.changes++
-	k.modMain, k.modSub, e.Main, e.Sub = rev.Main, rev.Sub, rev.Main, rev.Sub
-	f.edited(handle, kind, side, e)
-}
-
-// cut is Tx.Cut on a fork.
-func (f *Fork) cut(handle uint32, k *collection, last bool, n int) {
-	kind, off := EditCutFirst, f.Store.cutOff(k, last, n)
-	if last {
-		kind = EditCutLast
-	}
-	f.Store.forest.Discard(&off)
-	f.record(handle, k, kind, false, &Element{Major: uint64(n)})
-	f.Store.current++
 }
 
 // changed ends the change of an element. It drops what would undo the change, so that no list grows with the request.
@@ -226,43 +267,91 @@ func (f *Fork) NextCommand() {
 			tx.allowance.left += changeCost // no past is kept
 		}
 	}
+	for i := range tx.undo {
+		if u := &tx.undo[i]; u.freeOld && u.old.collection() {
+			f.dropCollection(u.old.handle())
+		}
+	}
 	tx.s.current += uint64(len(tx.changes))
 	tx.forgetUndo()
 	allowance := tx.allowance
 	tx.reset()
 	tx.allowance = allowance
 	tx.s.sweep()
+	if f.recentBytes > forkUnchangedMax {
+		f.dropUnchanged()
+	}
+}
+
+// dropUnchanged frees the copies of keys that the request has only read, so that it can read more
+// than fits into memory. Their database is locked, so they can be taken again.
+func (f *Fork) dropUnchanged() {
+	s, stay := f.Store, f.cells[:f.recentFrom]
+	for _, one := range f.cells[f.recentFrom:] {
+		c := s.cell(one.ref)
+		sp := s.spaces[Keyspace(c.keyspace)]
+		db, _ := f.Source(sp.id)
+		isLent := c.cold() || c.collection() && s.collection(c.handle()).flags&collLent != 0
+		if !one.taken || !f.isLocked(db) || isLent || f.isChanged(one.ref) {
+			stay = append(stay, one)
+			continue
+		}
+		if c.collection() {
+			f.dropCollection(c.handle())
+		}
+		sp.live--
+		f.taken[sp.id]--
+		s.forget(sp, one.ref, c)
+	}
+	f.cells, f.recentFrom, f.recentBytes = stay, len(stay), 0
+}
+
+// isChanged reports whether the request has changed a key, or one of its elements.
+func (f *Fork) isChanged(ref uint32) bool {
+	c := f.Store.cell(ref)
+	return c.modMain > f.base || c.collection() && f.Store.collection(c.handle()).modMain > f.base
 }
 
 // Progress returns the number of changes so far.
 func (f *Fork) Progress() int { return int(f.Store.current-f.base) + len(f.Batch.tx.changes) }
 
-// LastChanges returns the Progress right after the last change of each key that the fork has
-// changed. Keys of the same name in several databases count as one.
-func (f *Fork) LastChanges() map[string]int {
-	last := map[string]int{}
-	for i := range f.keys {
-		k := &f.keys[i]
-		ref, c := f.Store.find(original(k.DB), k.Key)
-		if c == nil {
+// LastChange returns the Progress right after the last change of a key, or 0 if the fork has not
+// changed it. Keys of the same name in several databases count as one.
+func (f *Fork) LastChange(key []byte) (progress int) {
+	s := f.Store
+	for _, sp := range s.spaces { // the maximum does not depend on the order
+		ref := sp.table.find(&s.heap, s.hash.name(key), key)
+		if ref == 0 {
 			continue
 		}
+		c := s.cell(ref)
 		rev := c.mod()
 		if c.live() {
-			rev = f.Store.item(ref, c).Mod // includes the changes of elements
+			rev = s.item(ref, c).Mod // includes the changes of elements
 		}
 		if rev.Main > f.base {
-			last[string(k.Key)] = max(last[string(k.Key)], int(rev.Main-f.base)+int(rev.Sub))
+			progress = max(progress, int(rev.Main-f.base)+int(rev.Sub))
 		}
 	}
-	return last
+	return progress
 }
 
-// Rollback returns to an earlier Progress, which is possible only for the present one and for 0. After the latter, no command may follow.
-func (f *Fork) Rollback(progress int) {
-	switch progress {
-	case f.Progress():
-	case 0:
+// Rollback returns to a mark, which was made at an earlier Progress. That is possible if the
+// present command has only replaced or deleted whole keys since, as it does with expired ones.
+// It is also possible for Progress 0, but then no command may follow.
+func (f *Fork) Rollback(m Mark, progress int) {
+	tx, changes := &f.Batch.tx, f.Progress()-progress
+	if changes == 0 {
+		return
+	}
+	possible := changes == len(tx.changes)-m.changes && changes == len(tx.undo)-m.undo
+	for i := 0; possible && i < changes; i++ {
+		possible = tx.undo[m.undo+i].kind == undoVersion
+	}
+	switch {
+	case possible:
+		tx.Rollback(m)
+	case progress == 0:
 		f.undone = true
 	default:
 		panic(ErrNoFork)

@@ -5,8 +5,12 @@ import "bytes"
 // A long string that a fork makes becomes a draft. That needs no new kind of row: the draft is a short string of zeros, and each of its edits
 // is a patch, with the offset as Major. The first edit has the last byte, so the string never moves. Pages of zeros are left out.
 //
-// A long string that a fork takes is only held, and looks cold in the fork. A request that changes it in place runs in apply, where that is
-// cheap.
+// A long string that a fork takes is only held, and looks cold in the fork. To change it in place
+// or to rename it, the fork has to copy it, and the real store gets all of it again.
+
+// rewrittenOfChange is how many bytes of a string a fork rewrites for each of ForkOptions.Few, even
+// if only a few of them change.
+const rewrittenOfChange = 1 << 10
 
 // draftPiece is the length of an edit at most. To apply it takes about a millisecond.
 const draftPiece = 256 << 10
@@ -15,11 +19,12 @@ const draftPiece = 256 << 10
 type lentString struct {
 	*HeldValue
 	whole []byte // a copy, if a command has needed one
+	home  uint32 // the cell for which it was taken
 }
 
 // lendString gives a cell the value of a real item. The real store's lock is held, and may be released meanwhile.
-func (f *Fork) lendString(c *cell, real View, it Item) {
-	value := &lentString{}
+func (f *Fork) lendString(ref uint32, real View, it Item) {
+	c, value := f.Store.cell(ref), &lentString{home: ref}
 	if it.Cold {
 		f.real.Pause().during(func() { value.whole = orNoFork(real.Load(it)) })
 		value.HeldValue = &HeldValue{value: value.whole}
@@ -39,9 +44,7 @@ func (f *Fork) loadString(it *Item) []byte {
 	if s.whole != nil {
 		return s.whole
 	}
-	if f.loaded += it.Len; f.loaded > stringMax {
-		panic(ErrNoFork)
-	}
+	f.Batch.tx.allowance.Allocates(it.Len)
 	whole, gaps := s.sparse()
 	f.real.tellGaps(whole, gaps)
 	s.whole = whole
@@ -51,21 +54,42 @@ func (f *Fork) loadString(it *Item) []byte {
 // isZero reports whether the first page of b has only zeros.
 func isZero(b []byte) bool { return bytes.HasPrefix(zeros[:], b[:min(len(b), sparsePage)]) }
 
-// longString makes a draft of a string. The cost of its patches stands for its number of elements.
-func (o *outcome) longString(w *Write, it *Item) {
-	if it.Cold || !o.f.o.LongStrings {
+// MayRewriteString panics with ErrCopyTooLarge if a string of the real store is too long to be
+// written again.
+func (f *Fork) MayRewriteString(length int) {
+	if !f.o.CopyAll && length/rewrittenOfChange > f.o.Few {
+		panic(ErrCopyTooLarge)
+	}
+}
+
+// ownString gives a cold cell a copy of its value, which can then be changed in place.
+func (f *Fork) ownString(c *cell, whole []byte) {
+	s := f.Store
+	f.MayRewriteString(len(whole))
+	f.Batch.tx.allowance.Allocates(len(whole))
+	f.strings[s.valueRow(c).Sub].whole = nil
+	s.freeValue(c)
+	s.setValue(c, whole, Revision{})
+}
+
+// stringDraft makes a draft of a long string.
+func (f *Fork) stringDraft(it *Item) Draft {
+	if !f.o.LongStrings {
 		panic(ErrNoFork)
 	}
 	d := Draft{Type: String, value: it.Value}
-	for e := range d.patches {
-		w.Elements += len(e.Value) + patchCost
+	if it.Cold {
+		f.MayRewriteString(it.Len)
+		d.value = f.loadString(it)
 	}
-	w.Kind, w.Draft = WriteDraft, len(o.drafts)
-	o.drafts = append(o.drafts, d)
+	for e := range d.stringEdits {
+		d.patches += len(e.Value) + patchCost
+	}
+	return d
 }
 
-// patches is Edits for a string.
-func (d Draft) patches(yield func(*Edit) bool) {
+// stringEdits is Edits for a string.
+func (d Draft) stringEdits(yield func(*Edit) bool) {
 	last := len(d.value) - 1
 	more := yield(&Edit{Kind: EditPut, Major: uint64(last), Value: d.value[last:]})
 	for from, to := 0, 0; more && from < last; from = max(to, from+sparsePage) {
@@ -79,13 +103,4 @@ func (d Draft) patches(yield func(*Edit) bool) {
 // MakeStringDraft begins the draft of a string.
 func (tx *Tx) MakeStringDraft(key []byte, deadline int64) {
 	tx.Put(DraftSpace, key, Attr{Type: String, Deadline: deadline}, zeros[:])
-}
-
-// adoptString is Write for the draft of a string.
-func (tx *Tx) adoptString(w *Write, ks Keyspace, draft []byte) bool {
-	from, ok := tx.Lookup(DraftSpace, draft)
-	if ok = ok && from.Type == String && int(from.patches) == w.Elements && ks != DraftSpace; ok {
-		tx.Move(DraftSpace, draft, ks, w.Key, w.Attr)
-	}
-	return ok
 }

@@ -138,7 +138,9 @@ func (x *index) bury(sp *space, ref uint32, c *cell, rev Revision) {
 	c.flags = c.flags&^(cellCold|cellLease) | cellTombstone
 	c.value, c.valueLen, c.lease, c.version = 0, 0, 0, 0
 	c.modMain, c.modSub = rev.Main, rev.Sub
-	x.tombs.push(tombstone{rev, ref})
+	if x.fork == nil {
+		x.tombs.push(tombstone{rev, ref})
+	}
 	sp.live--
 }
 

@@ -57,7 +57,7 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 	}
 	length := max(len(whole), offset+len(part))
 	if s.fork != nil && c.cold() {
-		panic(ErrNoFork)
+		s.fork.ownString(c, whole)
 	}
 	most := length / patchShare
 	if long && length > forkStringMax {

@@ -239,7 +239,9 @@ func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) 
 func (tx *Tx) Flush(db uint32) {
 	s := tx.s
 	old := tx.Keyspace(db)
-	if sp := s.spaces[old]; sp == nil || sp.live == 0 {
+	if f := s.fork; f != nil {
+		f.binds = append(f.binds, Write{Kind: WriteFlush, DB: db})
+	} else if sp := s.spaces[old]; sp == nil || sp.live == 0 {
 		return
 	}
 	if s.made == madeFirst-1 {
@@ -250,10 +252,23 @@ func (tx *Tx) Flush(db uint32) {
 	tx.bind(db, fresh, old)
 }
 
+// FlushAll is Flush for every database.
+func (tx *Tx) FlushAll() {
+	if f := tx.s.fork; f != nil {
+		f.databases()
+	}
+	for _, b := range tx.View().Databases() {
+		tx.Flush(b.Database)
+	}
+}
+
 // Swap exchanges the keyspaces of two databases. These are two changes, or none if a is b.
 func (tx *Tx) Swap(a, b uint32) {
 	if a == b {
 		return
+	}
+	if f := tx.s.fork; f != nil {
+		f.binds = append(f.binds, Write{Kind: WriteSwap, DB: a, Version: uint64(b)})
 	}
 	x, y := tx.Keyspace(a), tx.Keyspace(b)
 	tx.bind(a, y, 0)
@@ -282,6 +297,9 @@ func (x *index) create(sp *space, hash uint64, key []byte) (uint32, *cell) {
 	ref, c := x.newCell(sp.id, key)
 	sp.table.insert(hash, ref)
 	sp.tree.insert(ref)
+	if f := x.fork; f != nil {
+		f.cells = append(f.cells, forkCell{ref: ref})
+	}
 	return ref, c
 }
 
@@ -300,7 +318,7 @@ func (tx *Tx) Commit() (main uint64, changed bool) {
 	}
 	tx.forgetUndo() // only now, since rows alias superseded values
 	tx.close()
-	if len(tx.changes) == 0 {
+	if len(tx.changes) == 0 && tx.unlisted == 0 {
 		return s.current, false
 	}
 	s.current++

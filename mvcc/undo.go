@@ -105,7 +105,7 @@ func (tx *Tx) Reserve(n int) {
 
 // MakeRoom makes room for n changes of keys, or for as many as the allowance permits, and returns for how many.
 func (tx *Tx) MakeRoom(n int) int {
-	if tx.s.fork != nil {
+	if tx.s.fork != nil || tx.allowance != nil && tx.allowance.checkpoint != nil { // its lists stay short
 		return 0
 	}
 	if tx.allowance != nil {
@@ -172,18 +172,26 @@ func (tx *Tx) takeBack(u *undo) {
 	}
 	if c.live() {
 		sp.live--
-	} else {
-		s.tombs.popBack()
 	}
-	s.pasts.popBack()
-	if p := s.past(c.past); p.flags&(pastHolds|pastOwnsRow) == pastHolds|pastOwnsRow {
-		s.unendCollection()
+	if s.fork == nil {
+		s.dropNewestPast(c)
 	}
-	s.freePast(c.past)
 	*c = u.old
 	if c.live() {
 		sp.live++
 	}
+}
+
+// dropNewestPast removes the history that the newest change has left. That change was of this cell.
+func (x *index) dropNewestPast(c *cell) {
+	if !c.live() {
+		x.tombs.popBack()
+	}
+	x.pasts.popBack()
+	if p := x.past(c.past); p.flags&(pastHolds|pastOwnsRow) == pastHolds|pastOwnsRow {
+		x.unendCollection()
+	}
+	x.freePast(c.past)
 }
 
 // forgetUndo frees the values that only a rollback would need.

@@ -191,6 +191,8 @@ func (v View) Len(ks Keyspace) int {
 	switch {
 	case sp == nil:
 		return 0
+	case v.s.fork != nil:
+		return v.s.fork.countKeys(sp)
 	case v.main >= v.s.current:
 		return sp.live
 	}
@@ -210,6 +212,10 @@ func (v View) Ascend(ks Keyspace, from []byte, fn func(Item) bool) {
 	if sp == nil {
 		return
 	}
+	if f := v.s.fork; f != nil {
+		f.walk(sp, false, from, 0, func(_ uint64, it Item) bool { return fn(it) })
+		return
+	}
 	sp.tree.ascend(from, func(ref uint32) bool {
 		it, ok := v.see(ref)
 		return !ok || fn(it)
@@ -226,6 +232,9 @@ func (v View) Scan(ks Keyspace, cursor uint64, count int, fn func(Item)) (next u
 	sp := v.space(ks)
 	if sp == nil {
 		return 0
+	}
+	if v.s.fork != nil {
+		return v.ScanReplicated(ks, cursor, count, fn)
 	}
 	shown, seen, last := 0, 0, uint64(0)
 	sp.table.ascend(cursor, func(hash uint64, ref uint32) bool {
@@ -259,11 +268,7 @@ func (v View) ScanReplicated(ks Keyspace, cursor uint64, count int, fn func(Item
 		}
 		shown, equal = shown+len(equal), equal[:0]
 	}
-	sp.table.ascend(cursor, func(hash uint64, ref uint32) bool {
-		it, ok := v.see(ref)
-		if !ok {
-			return true
-		}
+	v.ascendByHash(sp, cursor, func(hash uint64, it Item) bool {
 		if hash != last {
 			if show(); shown >= count {
 				next = hash
@@ -275,6 +280,18 @@ func (v View) ScanReplicated(ks Keyspace, cursor uint64, count int, fn func(Item
 	})
 	show()
 	return next
+}
+
+// ascendByHash calls fn with the live keys whose hash is at least from, until fn returns false.
+func (v View) ascendByHash(sp *space, from uint64, fn func(hash uint64, it Item) bool) {
+	if f := v.s.fork; f != nil {
+		f.walk(sp, true, nil, from, fn)
+		return
+	}
+	sp.table.ascend(from, func(hash uint64, ref uint32) bool {
+		it, ok := v.see(ref)
+		return !ok || fn(hash, it)
+	})
 }
 
 // randomTries limits how many tombstones Random may hit before it takes the next live key instead, and randomSteps how far it searches for
@@ -292,7 +309,7 @@ func RandomCursor(seed uint64) uint64 { return seed >> (64 - hashBits) }
 // follow from it.
 func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 	sp := v.space(ks)
-	if sp == nil {
+	if sp == nil || v.s.fork != nil { // a fork has only some of the keys
 		return Item{}, false
 	}
 	for range randomTries {

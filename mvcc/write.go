@@ -74,6 +74,9 @@ func (tx *Tx) writePut(c *cell, rev Revision) {
 }
 
 func (tx *Tx) writeTombstone(c *cell, rev Revision, moved bool) {
+	if tx.s.fork != nil {
+		return
+	}
 	from := tx.beginRow(rev)
 	tx.buf = appendTombstone(tx.buf, c.keyspace, tx.s.key(c), moved)
 	tx.addRow(rev, from)

@@ -136,7 +136,7 @@ func (e *Engine) fromReply(c *lua.Call) lua.Value {
 		return e.lists[e.listed-1].FillGaps(c.State, e.texts)
 	}
 	cost := len(e.reply) * costOfReplyMax
-	v, _ := replied{c, e.proto == resp.RESP2 && c.Ample(cost, cost), e.run.Discount}.value(e.reply)
+	v, _ := replied{c, e.proto == resp.RESP2 && c.Ample(cost, cost)}.value(e.reply)
 	return v
 }
 
@@ -177,8 +177,6 @@ func head(b []byte) (line, rest []byte) {
 type replied struct {
 	*lua.Call
 	sized bool // lists may get their final size at once: they have no nil, and no limit is near
-
-	discount func(steps int) int // see Run.Discount
 }
 
 // A long list is encoded, read again, and passed by the collector while it grows.
@@ -192,11 +190,7 @@ func (c replied) many(n int) {
 	if n <= elementsFree {
 		return
 	}
-	steps := (n - elementsFree) * workOfElement
-	if c.discount != nil {
-		steps = c.discount(steps)
-	}
-	c.Work(steps)
+	c.Work((n - elementsFree) * workOfElement)
 }
 
 // value returns the first value in b, and what follows it.

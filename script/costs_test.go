@@ -53,7 +53,7 @@ func TestCosts(t *testing.T) {
 		s := probe(t, line, 1024, 2)
 		cost := func(e *Engine, strict bool, log func(int, string)) string {
 			if e.state == nil {
-				e.prepare(strict)
+				e.prepare(Limits{Strict: strict})
 			}
 			state := e.state
 			if v, err := e.Run(Run{Script: s, Commands: echo{}, Log: log, Limits: Limits{Steps: 1e8, Bytes: 32 << 20, Strict: strict}}); err != nil || v.IsError() {

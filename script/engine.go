@@ -59,7 +59,6 @@ type Run struct {
 	Keys, Args [][]byte
 	Commands   Commands
 	Limits     lua.Limits
-	Discount   func(steps int) int          // returns what the steps of the last command count for; nil counts them in full
 	Seed       uint32                       // seed of math.random
 	Pause      func() bool                  // called every millisecond or so, between commands; returns false to end the script; may be nil
 	Log        func(level int, text string) // for redis.log; nil discards the text

@@ -124,16 +124,9 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 		fail("ERR Lua redis lib command arguments must be strings or integers")
 		return
 	}
-	ahead := stepsCommand
-	if e.run.Discount != nil {
-		ahead = 0
-	}
-	c.Charge(ahead + size/bytesOfCommandsStep)
+	c.Charge(stepsCommand + size/bytesOfCommandsStep)
 	reply := e.commands.Call(e.argv, e.proto)
 	work := e.commands.Work()
-	if e.run.Discount != nil {
-		work = e.run.Discount(stepsCommand + work)
-	}
 	if n, ok := reply.Integer(); ok && -shortInteger < n && n < shortInteger {
 		c.Charge(work)
 		c.Return(lua.Number(float64(n)))

@@ -111,7 +111,7 @@ func (c *chores) turn() {
 	if c.expireOn.Load() && !rests && c.expire() {
 		return
 	}
-	if !rests && c.evict() {
+	if !rests && !c.anyLocked() && c.evict() {
 		return
 	}
 	if c.compactStep() {
@@ -199,6 +199,14 @@ func (c *chores) expire() bool {
 		c.propose(0, args...)
 	}
 	return len(due)+len(fields)+len(leases) > 0
+}
+
+// anyLocked reports whether a background request has locked a database. An eviction might break
+// its lock, and would count its drafts as data.
+func (c *chores) anyLocked() bool {
+	m := c.srv.machine
+	defer m.RUnlock()
+	return m.RLock() && m.Space().AnyLocked(c.srv.clock.Estimate())
 }
 
 // evict proposes to evict keys while the data exceed maxmemory. It reports whether it did.

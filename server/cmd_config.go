@@ -65,6 +65,11 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 	if err != nil {
 		return resp.Error("ERR " + err.Error())
 	}
+	for _, p := range changed {
+		if members.ValueBefore4(p[0], p[1]) != p[1] && srv.machine.Semantics() < uint64(keyspace.SemanticsOfRelease4) {
+			return resp.Error("ERR " + p[0] + " can be 0 only when all members run release 0.4.0 or later")
+		}
+	}
 	if password, ok := passwordOf(srv.conf, pairs); ok && srv.users.InForce() {
 		return srv.setPassword(s, password, clusterPairs(srv.conf, changed), pairs)
 	}

@@ -13,7 +13,7 @@ import (
 func (srv *Server) openEtcd() error {
 	o := etcd.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Machine: srv.machine, Replica: srv.replica, Writer: srv.writer, Group: srv.group,
-		Users: srv.users, Memory: srv.memory, Paused: srv.clients.Paused,
+		Users: srv.users, Memory: srv.memory, Paused: srv.clients.Paused, HoldsDatabase: srv.clients.HoldsDatabase,
 		CompactionMax: srv.compactionMax, FreeDisk: srv.chores.freeDiskNow,
 		Others: func() int64 { return int64(srv.clients.Count().Connected) },
 		Answered: func() {

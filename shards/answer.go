@@ -88,7 +88,9 @@ func (c *Cluster) serve(verb string, q *question, a *answer) (err error) {
 	case "COMMON":
 		var now commonState
 		now, err = c.ownCommon()
-		a.Data, a.Serial = now.encoded, now.serial
+		if a.Data, a.Serial = now.encoded, now.serial; q.Semantics < uint64(keyspace.SemanticsOfRelease4) {
+			a.Data = now.encodedBefore4
+		}
 	case "RUN":
 		a.Data, err = c.runCommon(q.Args)
 	case "COPY":

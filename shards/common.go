@@ -27,6 +27,8 @@ type commonState struct {
 	encoded []byte
 	hash    uint64
 
+	encodedBefore4 []byte // for a shard with members of a release before 0.4.0: see members.ValueBefore4
+
 	serial    uint64
 	libraries []keyspace.Library
 	config    [][2]string
@@ -75,6 +77,10 @@ func (s *commonState) encode(users []keyspace.User) {
 	}
 	s.encoded = slot.Encode(&all)
 	s.hash = xxhash.Sum64(s.encoded)
+	for i, d := range all.Directives {
+		all.Directives[i][1] = []byte(members.ValueBefore4(string(d[0]), string(d[1])))
+	}
+	s.encodedBefore4 = slot.Encode(&all)
 }
 
 // followCommon copies from the first shard if either side has changed. The hashes need not be equal afterwards: the two programs may know
@@ -85,20 +91,21 @@ func (c *Cluster) followCommon(t *slot.Table) error {
 		return nil
 	}
 	own, err := c.ownCommon()
-	if err != nil || own.hash == first.Common || c.compared == (compared{own.hash, first.Common, c.machine.Follows()}) {
+	if err != nil || own.hash == first.Common || c.compared == (compared{own.hash, first.Common, c.machine.Semantics(), c.machine.Follows()}) {
 		return err
 	}
 	if err := c.copyCommon(); err != nil {
 		return err
 	}
 	own, err = c.ownCommon()
-	c.compared = compared{own.hash, first.Common, c.machine.Follows()}
+	c.compared = compared{own.hash, first.Common, c.machine.Semantics(), c.machine.Follows()}
 	return err
 }
 
 // compared is how both sides were after the last copy.
 type compared struct {
 	own, first uint64
+	semantics  uint64
 	follows    bool
 }
 
@@ -111,7 +118,7 @@ func (c *Cluster) copyCommon() error {
 		if t == nil || t.Self == t.First() {
 			return nil
 		}
-		a, err := c.ask(t.First(), askMax, "COMMON", question{Sure: true})
+		a, err := c.ask(t.First(), askMax, "COMMON", question{Sure: true, Semantics: c.machine.Semantics()})
 		if err != nil {
 			return err
 		}

@@ -43,6 +43,8 @@ type question struct {
 	Receiver  slot.Identity `json:"receiver,omitzero"`  // the group that it expects
 	Addresses []string      `json:"addresses,omitzero"` // HELLO: of the members of the group that asks, unless that was restored
 
+	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the version in force in the shard that asks; 0 before release 0.4.0
+
 	Have   uint64       `json:"have,omitzero"` // Hello.Seal of the table that the asking node has
 	Sure   bool         `json:"sure,omitzero"` // the answer must have all that was committed before
 	Change *slot.Change `json:"change,omitzero"`

@@ -56,7 +56,8 @@ func TestResultBound(t *testing.T) {
 	r.expect(r.do("SCARD s"), ":1000|")
 	r.expect(r.do("LLEN l"), ":1000|")
 	// The commands of a MULTI block share the allowance.
-	r.expect(r.multi(nil, "SADD a 1", "COPY s d", "SADD a 2", "SCARD a"), "*4|:1|"+tooMuch+tooMuch+":1|")
+	r.expect(r.multi(nil, "SADD a 1", "COPY s d", "SADD a 2", "SCARD a"), aborted(tooMuch))
+	r.expect(r.do("EXISTS a"), ":0|")
 	// What is large may still be changed, moved and deleted.
 	for _, c := range [][2]string{{"LTRIM l 400 500", "+OK|"}, {"LLEN l", ":101|"}, {"RENAME s t", "+OK|"}, {"SETBIT long 1 1", ":0|"}, {"APPEND long y", ":100001|"}, {"DEL l h", ":2|"}, {"FLUSHALL", "+OK|"}} {
 		if got := r.do(c[0]); got != c[1] {

@@ -61,7 +61,7 @@ func (x *execution) noteCachedReadsOfWrite(tx *keyspace.Tx, op *LocalOp, spec *c
 func (x *execution) endTrialReads(tx *keyspace.Tx, op *LocalOp) {
 	reads, changes := x.cachedReads, tx.Changes()
 	x.deferCachedReads, x.cachedReads = false, nil
-	if len(reads) == 0 || tx.TooLarge() {
+	if len(reads) == 0 || x.undone {
 		return
 	}
 	for _, r := range reads {
@@ -77,13 +77,9 @@ type forkReads struct {
 
 // splitForkReads sorts the reads of a fork that has run.
 func splitForkReads(f *keyspace.Fork, reads []cachedRead) (split forkReads) {
-	if len(reads) == 0 {
-		return split
-	}
-	lastChanges := f.LastChanges()
 	for _, r := range reads {
 		for _, key := range r.keys {
-			if lastChanges[string(key)] > r.progress {
+			if f.LastChange(key) > r.progress {
 				split.beforeWrite = append(split.beforeWrite, key)
 			} else {
 				split.final = append(split.final, key)
@@ -93,11 +89,17 @@ func splitForkReads(f *keyspace.Fork, reads []cachedRead) (split forkReads) {
 	return split
 }
 
-// reportForkReads reports the reads of a fork whose result has made these changes.
-func (m *Machine) reportForkReads(op *LocalOp, reads *forkReads, changes []mvcc.Change) {
+// reportEarlyReads reports the reads of a fork that came before its writes. No change of its result
+// has been announced yet.
+func (m *Machine) reportEarlyReads(op *LocalOp, reads *forkReads) {
 	if len(reads.beforeWrite) > 0 {
 		m.o.Cached(op, nil, reads.beforeWrite)
 	}
+}
+
+// reportFinalReads reports the other reads of a fork. changes are those of its result that have not
+// been announced yet.
+func (m *Machine) reportFinalReads(op *LocalOp, reads *forkReads, changes []mvcc.Change) {
 	if len(reads.final) > 0 {
 		ofDraft := func(c mvcc.Change) bool { return c.Keyspace == mvcc.DraftSpace }
 		m.o.Cached(op, slices.DeleteFunc(slices.Clone(changes), ofDraft), reads.final) // the list that OnCommit will get

@@ -82,6 +82,9 @@ func (s *summary) request() {
 	if client != nil {
 		s.client = string(client)
 	}
+	if kind == requestChainFirst || kind == requestChainNext || kind == requestRemoval {
+		kind = s.d.byte()
+	}
 	if kind == requestTrial {
 		s.d.number()
 		s.d.number()
@@ -99,7 +102,7 @@ func (s *summary) request() {
 		ops = s.d.count(opSizeMin)
 	case requestFollowed:
 		_, _, _, _, ops = s.d.followedHead()
-	case requestHold, requestPart, requestResult, requestGiveUp:
+	case requestHold, requestPart, requestResult, requestGiveUp, requestLock, requestChunk, requestLongResult:
 		s.add("a step of a large request", s.d.skipStep(kind))
 	default:
 		s.d.fail()

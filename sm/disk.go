@@ -278,6 +278,8 @@ func (m *Machine) use(h *home) {
 
 // leave waits for readers, and leaves the Machine without a state.
 func (m *Machine) leave() *home {
+	m.leaving.Store(true)
+	defer m.leaving.Store(false)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	h := m.home.Swap(nil)

@@ -20,13 +20,28 @@ import (
 //	write     kind, db, key, type, hint, deadline, lease, version, value, draft, its elements, edits
 //	edit      kind with flags, and what these name of major, name, value, deadline. A zero byte ends a list of edits
 //
-// in the encoding of request.go. Other lists have their count in front. A job is eight bytes.
+// keyspace.SemanticsOfRelease4 adds
+//
+//	lock         job, db
+//	chunk        job, draft, and as one byte string: writes, scripts, messages
+//	long result  job, guards, locked, count of drafts and for each: type, length; chunks, the rest of a result
+//	removal      a command
+//	chain        first or next, and a command, a multi or a trial: see chain.go
+//
+// All are in the encoding of request.go. Other lists have their count in front. A job is eight bytes.
 const (
 	requestTrial  = 16
 	requestHold   = 17
 	requestPart   = 18
 	requestResult = 19
 	requestGiveUp = 20
+
+	requestLock       = 21
+	requestChunk      = 22
+	requestLongResult = 23
+	requestRemoval    = 24
+	requestChainFirst = 25
+	requestChainNext  = 26
 
 	editKind     = 1<<3 - 1
 	editSide     = 1 << 3
@@ -45,6 +60,16 @@ func AppendTrial(dst []byte, changes, steps int) []byte {
 func AppendHold(dst []byte, job uint64, keys []mvcc.Seen) []byte {
 	return appendSeen(appendJob(dst, requestHold, job), keys)
 }
+
+// AppendLock appends a request that locks a database for a job, or mvcc.AllDatabases: see
+// keyspace.Tx.LockDatabase. Its reply is 1, or 0 if another job has the lock.
+func AppendLock(dst []byte, job uint64, db uint32) []byte {
+	return appendNumbers(appendJob(dst, requestLock, job), uint64(db))
+}
+
+// AppendRemoval lifts the limits of the command that is appended next, which must only remove data:
+// see keyspace.Tx.SpillAsItGoes.
+func AppendRemoval(dst []byte) []byte { return append(dst, requestRemoval) }
 
 // AppendGiveUp appends a request that ends a job without a result.
 func AppendGiveUp(dst []byte, job uint64) []byte { return appendJob(dst, requestGiveUp, job) }
@@ -145,6 +170,22 @@ func appendResult(dst []byte, r *keyspace.Result) []byte {
 	for i := range r.Writes {
 		dst = appendWrite(dst, &r.Writes[i])
 	}
+	return appendScriptsAndMessages(dst, &r.Effects)
+}
+
+// appendLongHead appends what a long result has before the fields of a result.
+func appendLongHead(dst []byte, r *keyspace.Result) []byte {
+	if dst = append(dst, 0); r.Locked {
+		dst[len(dst)-1] = 1
+	}
+	dst = appendNumbers(dst, uint64(len(r.Drafts)))
+	for _, d := range r.Drafts {
+		dst = appendNumbers(append(dst, byte(d.Type)), uint64(d.Len))
+	}
+	return appendNumbers(dst, uint64(r.Chunks))
+}
+
+func appendScriptsAndMessages(dst []byte, r *keyspace.Effects) []byte {
 	dst = appendNumbers(dst, uint64(len(r.Scripts)))
 	for _, s := range r.Scripts {
 		dst = appendCounted(appendCounted(dst, s[0]), s[1])
@@ -158,8 +199,21 @@ func appendResult(dst []byte, r *keyspace.Result) []byte {
 	return dst
 }
 
-func (d *decoder) result() keyspace.Result {
-	r := keyspace.Result{Rules: d.uvarint(), Now: int64(d.uvarint()), Micros: int64(d.uvarint()), Began: d.uvarint(), Seen: d.seen()}
+// result reads a result or a long result, after its guards.
+func (d *decoder) result(long bool) (r keyspace.Result) {
+	if long {
+		r.Locked = d.byte() != 0
+		for n := d.count(1); n > 0 && !d.bad; n-- {
+			r.Drafts = append(r.Drafts, keyspace.DraftShape{Type: mvcc.Type(d.byte()), Len: d.number()})
+		}
+		r.Chunks = d.number()
+	}
+	r.Rules, r.Now, r.Micros, r.Began, r.Seen = d.uvarint(), int64(d.uvarint()), int64(d.uvarint()), d.uvarint(), d.seen()
+	r.Effects = d.effects()
+	return r
+}
+
+func (d *decoder) effects() (r keyspace.Effects) {
 	for n := d.count(1); n > 0 && !d.bad; n-- {
 		r.Writes = append(r.Writes, d.write())
 	}
@@ -173,14 +227,19 @@ func (d *decoder) result() keyspace.Result {
 }
 
 func appendWrite(dst []byte, w *mvcc.Write) []byte {
-	dst = appendCounted(appendNumbers(append(dst, byte(w.Kind)), uint64(w.DB)), w.Key)
-	dst = appendNumbers(append(dst, byte(w.Attr.Type), w.Attr.Hint), uint64(w.Attr.Deadline), w.Attr.Lease, w.Version)
-	dst = appendNumbers(appendCounted(dst, w.Value), uint64(w.Draft), uint64(w.Elements))
+	dst = appendWriteHead(dst, w)
 	before := uint64(0)
 	for i := range w.Edits {
 		dst, before = appendEdit(dst, &w.Edits[i], before), w.Edits[i].Major
 	}
 	return append(dst, 0)
+}
+
+// appendWriteHead appends a write up to its edits.
+func appendWriteHead(dst []byte, w *mvcc.Write) []byte {
+	dst = appendCounted(appendNumbers(append(dst, byte(w.Kind)), uint64(w.DB)), w.Key)
+	dst = appendNumbers(append(dst, byte(w.Attr.Type), w.Attr.Hint), uint64(w.Attr.Deadline), w.Attr.Lease, w.Version)
+	return appendNumbers(appendCounted(dst, w.Value), uint64(w.Draft), uint64(w.Elements))
 }
 
 func (d *decoder) write() mvcc.Write {
@@ -189,7 +248,7 @@ func (d *decoder) write() mvcc.Write {
 		Attr:    mvcc.Attr{Type: mvcc.Type(d.byte()), Hint: d.byte(), Deadline: int64(d.uvarint()), Lease: d.uvarint()},
 		Version: d.uvarint(), Value: d.bytes(), Draft: d.number(), Elements: d.number(), Edits: d.edits(nil),
 	}
-	if w.Kind < mvcc.WriteDelete || w.Kind > mvcc.WriteDraft {
+	if w.Kind < mvcc.WriteDelete || w.Kind > mvcc.WriteSwap {
 		d.fail()
 	}
 	return w
@@ -206,11 +265,16 @@ func (d *decoder) skipStep(kind byte) (key []byte) {
 			d.byte()
 			d.edits(nil)
 		}
-	case requestResult:
+	case requestLock:
+		d.uvarint()
+	case requestChunk:
+		d.number()
+		d.bytes()
+	case requestResult, requestLongResult:
 		for range d.count(guardSizeMin) {
 			d.guard()
 		}
-		if r := d.result(); len(r.Writes) > 0 {
+		if r := d.result(kind == requestLongResult); len(r.Writes) > 0 {
 			return r.Writes[0].Key
 		}
 	}

@@ -38,6 +38,10 @@ type execution struct {
 	next  int    // of local.Ops
 
 	fault     error // that the handler of the last command returned
+	limit     error // the first limit that a write of the present request has exceeded, alike on all members
+	readLimit error // the same for its reads, which only this node knows
+	undone    bool  // the present request is a trial that was undone
+	skipping  bool  // a request of the present chain was undone, so the later ones are skipped
 	locked    bool  // the store's lock is held
 	held      int   // ops since it was taken
 	since     int   // value of made when it was taken
@@ -45,6 +49,7 @@ type execution struct {
 	wrote     bool  // the present MULTI block may have changed something
 	replied   int   // bytes of replies to the present MULTI block so far
 	follows   bool  // the present request is of kind requestFollowed
+	strings   int64 // bytes of the strings that the reads of the present block return: see exceedsTrialReplies
 	kind      byte  // of the present request
 	queue     bool  // the present request may have several commands; those that cannot be undone are not allowed there
 
@@ -56,9 +61,8 @@ type execution struct {
 	write command.WriteCall
 	view  keyspace.View
 	row   []byte
-	op    *LocalOp         // of the write that runs
-	gap   *LocalOp         // the read that makes the reply to the last command later, or nil
-	late  *keyspace.Budget // of such reads; nil if the block has had none
+	op    *LocalOp // of the write that runs
+	gap   *LocalOp // the read that makes the reply to the last command later, or nil
 	edits []mvcc.Edit
 
 	client []byte // name of the client of the present request; nil if it is not known
@@ -75,7 +79,7 @@ type execution struct {
 func (x *execution) run(h Header, local *Local) error {
 	x.space = x.m.home.Load().space
 	x.h, x.local, x.next = h, local, 0
-	x.client, x.node = nil, x.m.nameOf(h.Node)
+	x.client, x.node, x.skipping = nil, x.m.nameOf(h.Node), false
 	x.lock()
 	x.m.advance(h.Now, clockStepMax)
 	x.listening = x.m.o.Listening != nil && x.m.o.Listening()
@@ -147,6 +151,10 @@ func (x *execution) riders() {
 		return
 	}
 	for ; x.next < len(l.Ops) && l.Ops[x.next].Kind != OpRequest; x.next++ {
+		if op := &l.Ops[x.next]; x.skipping && op.Chained {
+			op.Large, op.End = &Large{Undone: true, Skipped: true}, len(l.Out)
+			continue
+		}
 		x.turn()
 		if op := &l.Ops[x.next]; op.Cache != nil {
 			x.m.o.Cached(op, nil, commandKeys(op.Spec, op.Args))
@@ -157,7 +165,7 @@ func (x *execution) riders() {
 				l.Out = append(l.Out, reply...)
 			}
 		case len(l.Out) > ridersBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
-			op.Late = &LateRead{Place: Place{x.space.Store.View().Revision(), x.m.state.logTime}}
+			op.Late = &LateRead{Place: Place{x.space.Store.View().Revision(), x.space.TimeIn(op.DB, x.m.state.logTime)}}
 		default:
 			l.Out = x.ride(op).Append(l.Out, op.Proto)
 		}
@@ -184,8 +192,13 @@ func (x *execution) runRead(spec *command.Spec) resp.Value {
 		x.read.Budget.Reset(x.space.RequestSteps())
 	}
 	x.view.Reuse(x.loaded)
-	v := x.m.runRead(&x.read, spec, x.replyRoom())
+	v, err := x.m.runRead(&x.read, spec, x.replyRoom())
 	x.loaded = x.view.Loaded()
+	if err != nil && x.view.Need()&keyspace.NeedLong == 0 {
+		if x.m.abortFork(err); x.readLimit == nil && (command.IsLimit(err) || err == errReplyTooLong) {
+			x.readLimit = err
+		}
+	}
 	return v
 }
 
@@ -201,13 +214,12 @@ func (x *execution) replyRoom() int64 {
 // shortReplyMax is the length up to which the reply to a write is always made.
 const shortReplyMax = 1 << 10
 
-// fitting returns the reply to a write, or an error if it is too long for this node. The write stays, as on the other members.
+// fitting returns the reply to a write, or an error if it is too long for this node. In apply the write stays, as on the other members.
 func (x *execution) fitting(v resp.Value) resp.Value {
-	if most := x.replyRoom(); most > 0 && v.Longer(most) {
-		return replyTooLong()
-	}
-	if most := x.m.o.RepliesMax; most > 0 && int64(len(x.local.Out)) > most {
-		return replyTooLong()
+	room, batchMax := x.replyRoom(), x.m.o.RepliesMax
+	if room > 0 && v.Longer(room) || batchMax > 0 && int64(len(x.local.Out)) > batchMax {
+		x.m.abortFork(errReplyTooLong)
+		return command.ErrorReply(errReplyTooLong)
 	}
 	return v
 }
@@ -227,16 +239,17 @@ func (x *execution) request(i int) error {
 	if x.m.follow.Active() {
 		tx.SetReadOnly()
 	}
+	slots := x.space.Slots()
 	err := x.transact(tx, op)
 	if err != nil {
 		tx.Abort()
 		return err
 	}
+	if x.space.Slots() != slots { // a result does not name the keys of a locked database
+		tx.BreakLocks()
+	}
 	changes := tx.Changes()
 	rev, changed := tx.Commit()
-	if t := x.space.Slots(); t != nil {
-		x.endInShard(t, changes, op)
-	}
 	if users := x.space.TakeUserChanges(); users != nil && x.m.o.Users != nil {
 		x.m.o.Users(users, false)
 	}
@@ -244,12 +257,7 @@ func (x *execution) request(i int) error {
 	if changed && tx.Since(keyspace.SemanticsOfOrigins) {
 		x.space.NoteOrigin(rev, x.m.state.logTime, x.origin(), x.node)
 	}
-	if changed && (x.kind == requestResult || changes[0].Keyspace == mvcc.DraftSpace) {
-		changes = x.m.withoutDrafts(changes)
-	}
-	if len(changes) > 0 && x.m.o.OnCommit != nil {
-		x.m.o.OnCommit(changes, op)
-	}
+	x.announce(changes, op)
 	if op != nil {
 		op.End = len(x.local.Out)
 		x.m.Lookups.Add(tx.Lookups())
@@ -260,6 +268,19 @@ func (x *execution) request(i int) error {
 	return nil
 }
 
+// announce passes on changes that are final. It overwrites the list.
+func (x *execution) announce(changes []mvcc.Change, op *LocalOp) {
+	if t := x.space.Slots(); t != nil {
+		x.endInShard(t, changes, op)
+	}
+	if len(changes) > 0 && (x.kind == requestResult || x.kind == requestLongResult || changes[0].Keyspace == mvcc.DraftSpace) {
+		changes = x.m.withoutDrafts(changes)
+	}
+	if len(changes) > 0 && x.m.o.OnCommit != nil {
+		x.m.o.OnCommit(changes, op)
+	}
+}
+
 // seedStep separates the random numbers of a batch's requests. It is odd, and differs from the step that keyspace uses.
 const seedStep = 0xd1342543de82ef95
 
@@ -268,8 +289,17 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 	if client != nil {
 		x.client = client
 	}
-	x.kind, x.queue, x.replied = kind, kind != requestCommand, 0
+	x.replied, x.limit, x.readLimit = 0, nil, nil
 	defer func() { x.queue = false }()
+	if kind == requestChainFirst || kind == requestChainNext {
+		return x.chained(tx, op, kind == requestChainFirst)
+	}
+	return x.dispatch(tx, op, kind)
+}
+
+// dispatch runs the request whose kind was just read.
+func (x *execution) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
+	x.kind, x.queue = kind, kind != requestCommand
 	switch {
 	case x.d.bad:
 		return errDamaged
@@ -282,7 +312,7 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 		return x.multi(tx, op)
 	case kind == requestFollowed:
 		return x.followed(tx, op)
-	case requestTrial <= kind && kind <= requestGiveUp:
+	case requestTrial <= kind && kind <= requestRemoval:
 		return x.large(tx, op)
 	}
 	return fmt.Errorf("sm: request of kind %d, which is unknown: %w", kind, ErrNewer)
@@ -346,7 +376,7 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		}
 	}
 	if x.m.forked {
-		spec.BeginOn(tx.Fork(), x.args)
+		spec.BeginOn(tx.Fork())
 	}
 	proto := resp.RESP2
 	x.write.Audience, x.write.Unheard = nil, op == nil
@@ -366,7 +396,9 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 			x.gap.DropKept()
 			x.gap = nil
 		}
-		x.op = nil
+		if x.op = nil; x.fault != nil && x.limit == nil && command.IsLimit(x.fault) && !x.write.IsReadInWrite(spec) {
+			x.limit = x.fault
+		}
 		if x.write.Denials != nil {
 			x.m.tellDenials(op, &x.write.Caller)
 		}
@@ -378,7 +410,7 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		}
 		return v, nil
 	}
-	if op == nil {
+	if x.exceedsTrialReplies(tx, spec) || op == nil {
 		return resp.None, nil // no client waits for this read
 	}
 	if op.Cache != nil {

@@ -1,7 +1,7 @@
 package sm
 
 import (
-	"iter"
+	"errors"
 	"runtime/debug"
 
 	"github.com/redoubt-db/redoubt/command"
@@ -10,12 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// resultBytesMax bounds the request that ends a job. Only messages can make it so long.
-const resultBytesMax = 32 << 20
-
-var killedInMulti = resp.Error("EXECABORT Transaction discarded because of: Script killed by user with SCRIPT KILL...")
-
-// Job is a command or a MULTI block that runs beside the log.
+// Job is a command or a MULTI block that runs in the background.
 type Job struct {
 	ID      uint64 // random
 	Request []byte
@@ -24,12 +19,22 @@ type Job struct {
 	Op      LocalOp  // as if the request went to the log
 	Few     int      // the number of changes up to which a request is not large
 
-	Scripts   [][]byte // set by Plan: the texts, hashes or names of the scripts that it runs
+	Command   *command.Spec // set by Plan: the job's command; nil for a block
 	guards    []Guard
 	arguments int // of all commands
 }
 
-// Plan returns the keys that a job's commands name, or false if the job cannot run on a fork. It comes before Fork.
+// ErrorReply returns the reply to a job that had no effect because of an error.
+func (j *Job) ErrorReply(err error) []byte {
+	v := command.ErrorReply(err)
+	if j.Command == nil {
+		v = command.ExecAbort(v)
+	}
+	return v.Append(nil, resp.RESP2)
+}
+
+// Plan returns the keys that a job's commands name, but at most one more than mvcc.ForkKeysMax. It
+// returns false if the job cannot run on a fork. It comes before Fork.
 func (m *Machine) Plan(j *Job) (keys []mvcc.Seen, ok bool) {
 	if j.Request == nil {
 		j.Request = AppendCommand(make([]byte, 0, RequestSize(j.Args)), j.DB, j.Args)
@@ -54,19 +59,18 @@ func (m *Machine) Plan(j *Job) (keys []mvcc.Seen, ok bool) {
 		var db uint32
 		db, x.args = x.d.command(x.args[:0])
 		spec, err := x.lookup(x.args)
-		if err != nil || !spec.Arity.Allows(len(x.args)) || !spec.Forks(x.args) {
+		if err != nil || !spec.Arity.Allows(len(x.args)) || !spec.Forks() {
 			return nil, false
 		}
-		j.arguments += len(x.args)
-		if spec.RunsScript() {
-			j.Scripts = append(j.Scripts, x.args[spec.Keys.Counted-1])
+		if j.arguments += len(x.args); !multi {
+			j.Command = spec
 		}
 		for _, at := range spec.Keys.Positions(nil, x.args) {
+			if len(keys) > mvcc.ForkKeysMax {
+				break
+			}
 			if n := (name{db, string(x.args[at])}); !named[n] {
 				named[n], keys = true, append(keys, mvcc.Seen{DB: db, Key: x.args[at]})
-			}
-			if len(keys) > mvcc.ForkKeysMax {
-				return nil, false
 			}
 		}
 	}
@@ -76,12 +80,14 @@ func (m *Machine) Plan(j *Job) (keys []mvcc.Seen, ok bool) {
 
 // Fork is a job that has run on a fork. It has no effect until its Parts and its Result are applied.
 type Fork struct {
-	Result []byte // the request that ends the job
+	Result []byte // the request that ends the job; set when all Parts were yielded
 
-	job     uint64
+	job     *Job
 	keys    *keyspace.Fork
 	result  keyspace.Result
-	drafts  []mvcc.Draft
+	outcome mvcc.Outcome
+	inline  bool // the Result has all effects, and there are no chunks
+	isLong  bool // the Result is of kind requestLongResult
 	reply   []byte
 	long    *LongReply
 	reads   forkReads
@@ -89,143 +95,149 @@ type Fork struct {
 	effects []func(*LocalOp) // on this node, for the moment at which the result is applied
 }
 
-// Fork runs a job on the caller's goroutine, beside Apply. estimate is this node's estimate of log time, and scripts end when stop returns
-// true. Fork returns nil if the request has to run in apply. Otherwise Close must follow.
-func (m *Machine) Fork(j *Job, estimate int64, seed uint64, stop func() bool) *Fork {
-	refused := refusals{byWrite: map[int]refusal{}}
-	for {
-		refused.writes, refused.another = 0, false
-		if f := m.forkOnce(j, &refused, estimate, seed, stop); f != nil || !refused.another {
-			return f
-		}
-	}
+// Attempt says how a job runs on a fork.
+type Attempt struct {
+	Estimate    int64 // this node's estimate of log time
+	Seed        uint64
+	Locked      bool  // the job has locked a database: see AppendLock
+	CopyAll     bool  // see mvcc.ForkOptions
+	ScriptBytes int64 // see keyspace.ForkOptions
+	Monitor     keyspace.Monitor
 }
 
-func (m *Machine) forkOnce(j *Job, refused *refusals, estimate int64, seed uint64, stop func() bool) *Fork {
-	f := &Fork{job: j.ID}
-	if m.Follows() || m.Beside(func(real *keyspace.Space) error {
+// ErrStateReplaced ends a fork, since a snapshot replaces the state that it reads.
+var ErrStateReplaced = errors.New("sm: the state is replaced")
+
+// leaveMonitor is a Monitor that also ends the fork when the state is closed.
+type leaveMonitor struct {
+	keyspace.Monitor
+	m *Machine
+}
+
+func (l leaveMonitor) Check(u keyspace.Usage) error {
+	if l.m.leaving.Load() {
+		return ErrStateReplaced
+	}
+	return l.Monitor.Check(u)
+}
+
+// Fork runs a job on the caller's goroutine, concurrently with Apply. Close must follow, unless it
+// returns an error. The errors are:
+//
+//	mvcc.ErrNoFork                             the job has to run in apply
+//	mvcc.ErrCopyTooLarge, mvcc.NeedsLockError  it needs another Attempt
+//	keyspace.ErrLockBroken, ErrStateReplaced   it has to start again
+//	any other                                  it was refused: see Job.ErrorReply
+func (m *Machine) Fork(j *Job, a Attempt) (*Fork, error) {
+	if m.Follows() {
+		return nil, mvcc.ErrNoFork
+	}
+	f := &Fork{job: j}
+	err := m.Beside(func(real *keyspace.Space) (err error) {
 		real.Store.RLock()
 		now := m.LogTime()
-		f.keys = real.Fork(mvcc.ForkOptions{Few: j.Few, Changes: max(j.Few, j.arguments)}, now, seed, stop)
+		f.keys, err = real.Fork(keyspace.ForkOptions{
+			ForkOptions: mvcc.ForkOptions{Few: j.Few, Changes: max(j.Few, j.arguments), CopyAll: a.CopyAll, Locked: a.Locked},
+			Job:         j.ID, Seed: a.Seed, ScriptBytes: a.ScriptBytes, Monitor: leaveMonitor{a.Monitor, m},
+		}, now)
 		real.Store.RUnlock()
+		if err != nil {
+			return err
+		}
 		defer f.keys.Detach()
 		// The job's own entries have set log time, unless that is catching up. A later time would make a time to live of 0 end in the future.
-		if estimate > now+clockStepMax {
-			f.keys.Tx.CountFrom(min(estimate, wallMax))
+		if a.Estimate > now+clockStepMax {
+			f.keys.Tx.CountFrom(min(a.Estimate, wallMax))
 		}
-		return f.run(m, j, refused)
-	}) != nil {
-		f.Close()
-		return nil
+		return f.run(m)
+	})
+	if err == errClosed {
+		err = ErrStateReplaced
 	}
-	return f
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
 }
 
 // run runs the request as apply does, with a Machine that notes its callbacks for later.
-func (f *Fork) run(real *Machine, j *Job, refused *refusals) (err error) {
-	m := &Machine{scripting: real.scripting, forked: true, refusals: refused, o: Options{
+func (f *Fork) run(real *Machine) (err error) {
+	m := &Machine{scripting: real.scripting, forked: true, o: Options{
 		Table: real.o.Table, Redirect: real.o.Redirect, ReplyMax: real.o.ReplyMax, Audience: real.o.Audience, Rights: real.o.Rights,
 	}}
 	m.o.Denied = func(_ *LocalOp, denials []command.Denial) {
 		f.effects = append(f.effects, func(op *LocalOp) { real.tellDenials(op, &command.Caller{Denials: denials}) })
 	}
-	x, op := &m.x, j.Op
+	x, op := &m.x, f.job.Op
 	op.Patient, x.deferCachedReads = false, true
-	x.m, x.space, x.d, x.local, x.listening = m, f.keys.Space, decoder{b: j.Request}, &Local{}, true
-	x.args, x.write.Scripting, x.write.Reads = j.Args, m.scripting, &x.read.Budget
+	x.m, x.space, x.d, x.local, x.listening = m, f.keys.Space, decoder{b: f.job.Request}, &Local{}, true
+	x.args, x.write.Scripting, x.write.Reads = f.job.Args, m.scripting, &x.read.Budget
+	f.keys.Watch(&x.read.Budget)
 	defer func() {
-		reason := recover()
-		switch {
-		case m.killed: // whatever it has read, it must not run again
-			if f.result, f.drafts, f.long, f.effects = (keyspace.Result{}), nil, nil, nil; x.kind == requestMulti {
-				f.reply = killedInMulti.Append(nil, op.Proto)
-			}
-			f.Result = nil
-		case reason != nil:
-			if err = mvcc.ErrNoFork; reason != err && real.o.Panicked != nil {
-				real.o.Panicked("a large request", reason, debug.Stack())
-			}
+		if reason := recover(); reason != nil {
+			err = real.forkError(reason)
 		}
 	}()
 	if err := x.transact(f.keys.Tx, &op); err != nil {
-		return err
+		return mvcc.ErrNoFork
 	}
 	f.reply, f.long, f.blocked = x.local.Out, op.Long, op.Blocked
 	m.Lookups.Add(f.keys.Tx.Lookups())
 	hits, misses := m.Lookups.Load()
 	f.effects = append(f.effects, func(*LocalOp) { real.Lookups.Add(keyspace.Lookups{Hits: hits, Misses: misses}) })
 	f.reads = splitForkReads(f.keys, x.cachedReads)
-	f.result, f.drafts = f.keys.Result()
-	f.Result = appendNumbers(appendJob(nil, requestResult, j.ID), uint64(len(j.guards)))
-	for i := range j.guards {
-		f.Result = appendGuard(f.Result, &j.guards[i])
+	if list := f.keys.Space.TakeRelayed(); len(list) > 0 && real.o.Relay != nil {
+		f.effects = append(f.effects, func(*LocalOp) { real.o.Relay(list) })
 	}
-	if f.Result = appendResult(f.Result, &f.result); len(f.Result) > resultBytesMax {
-		return mvcc.ErrNoFork
-	}
-	return nil
+	f.result, f.outcome = f.keys.Result()
+	f.keys.Check()
+	return f.chooseForm()
 }
 
-// Killed returns the reply to a job whose script was killed, or nil. Such a job has no Result.
-func (f *Fork) Killed() []byte {
-	if f.Result != nil {
-		return nil
+// forkError returns the error for which a fork has panicked. A bug sends the request to apply,
+// which knows how to survive it.
+func (m *Machine) forkError(reason any) error {
+	switch e := reason.(type) {
+	case keyspace.AbortError:
+		return e.Err
+	case mvcc.NeedsLockError:
+		return e
 	}
-	return f.reply
+	if reason == error(mvcc.ErrCopyTooLarge) {
+		return mvcc.ErrCopyTooLarge
+	}
+	if reason != error(mvcc.ErrNoFork) && m.o.Panicked != nil {
+		m.o.Panicked("a large request", reason, debug.Stack())
+	}
+	return mvcc.ErrNoFork
 }
 
-// Seen returns the keys that the job has used.
+// Seen returns the keys that the job has used outside of a locked database.
 func (f *Fork) Seen() []mvcc.Seen { return f.result.Seen }
 
-// Bytes estimates the memory of the drafts.
+// Bytes estimates the memory of the drafts and chunks.
 func (f *Fork) Bytes() (n int64) {
-	for _, d := range f.drafts {
-		n += d.Bytes()
+	if !f.inline {
+		n = f.keys.Bytes()
 	}
-	return n
+	drafts := int64(0)
+	for _, d := range f.outcome.Drafts {
+		drafts += d.Bytes()
+	}
+	return max(n, drafts)
 }
 
 // UpToDate reports whether the result of a fork would be accepted now.
 func (m *Machine) UpToDate(f *Fork) bool {
 	defer m.RUnlock()
-	return m.RLock() && m.Space().UpToDate(&f.result, m.LogTime())
-}
-
-// Parts yields the requests that fill the drafts, each with edits of about that cost. A request is valid until the next one.
-func (f *Fork) Parts(cost int) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		var request, body []byte
-		var count, before uint64
-		room := cost
-		send := func() bool {
-			request = append(appendNumbers(appendJob(request[:0], requestPart, f.job), count), body...)
-			body, count, room = body[:0], 0, cost
-			return yield(request)
-		}
-		for n, d := range f.drafts {
-			begin := func() { body, count, before = append(appendNumbers(body, uint64(n)), byte(d.Type)), count+1, 0 }
-			begin()
-			for e := range d.Edits {
-				if room <= 0 {
-					if body = append(body, 0); !send() {
-						return
-					}
-					begin()
-				}
-				body, before, room = appendEdit(body, e, before), e.Major, room-d.Cost(e)
-			}
-			body = append(body, 0)
-		}
-		if count > 0 {
-			send()
-		}
-	}
+	return m.RLock() && m.Space().UpToDate(f.job.ID, &f.result, m.LogTime())
 }
 
 // Close frees the memory of the keys. Result, Seen and the reply stay valid.
 func (f *Fork) Close() {
 	if f.keys != nil {
 		f.keys.Close()
-		f.keys, f.drafts, f.result.Writes = nil, nil, nil
+		f.keys, f.outcome, f.result.Effects = nil, mvcc.Outcome{}, keyspace.Effects{}
 	}
 }

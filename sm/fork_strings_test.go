@@ -34,9 +34,15 @@ func TestLongStringsOnForks(t *testing.T) {
 			t.Errorf("%s: another value, or %d bytes in the log of changes for %d: %v", line, len(logged), len(value), err)
 		}
 	}
-	for _, line := range []string{"SETBIT out 9 0", "RENAME a moved", "EXPIRE b 100"} {
-		if got.prepare(AppendCommand(nil, 0, words(line))) != nil {
-			t.Errorf("%s runs on a fork, though it is quick in apply", line)
+	for line, copies := range map[string]bool{"SETBIT out 9 0": true, "RENAME a moved": true, "EXPIRE b 100": false} {
+		j := &Job{Request: AppendCommand(nil, 0, words(line)), Few: 3}
+		got.m.Plan(j)
+		f, err := got.m.Fork(j, Attempt{Monitor: got})
+		if (err == mvcc.ErrCopyTooLarge) != copies {
+			t.Errorf("%s on a fork that may not copy: %v", line, err)
+		}
+		if f != nil {
+			f.Close()
 		}
 	}
 }

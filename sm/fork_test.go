@@ -1,6 +1,7 @@
 package sm
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -21,6 +22,12 @@ type forkRig struct {
 	said          string
 	forks, drafts int
 	few           int // for forks, if it is above three
+
+	job     *Job // the last one
+	chunks  int
+	locks   int
+	refusal error                      // of the last job, if it has made no fork
+	checks  func(keyspace.Usage) error // the rig's Monitor; may be nil
 }
 
 func newForkRig(r *replicaRig, lines ...string) *forkRig {
@@ -52,22 +59,49 @@ func (r *forkRig) propose(request []byte, large *Large) (reply string, undone bo
 	return whole(local), local.Ops[0].Large != nil && local.Ops[0].Large.Undone
 }
 
-// prepare runs a request on a fork and writes its drafts.
+func (r *forkRig) Check(u keyspace.Usage) error {
+	if r.checks == nil {
+		return nil
+	}
+	return r.checks(u)
+}
+
+func (r *forkRig) FreeMemory() int64 { return 1 << 30 }
+
+// prepare runs a request on a fork, with the lock and the copies that it needs, and writes its parts.
+// It returns nil after an error, which is in r.refusal.
 func (r *forkRig) prepare(request []byte) *Fork {
 	j := &Job{ID: uint64(len(r.log)), Request: request, Op: LocalOp{Proto: resp.RESP3}, Few: max(3, r.few)}
 	keys, ok := r.m.Plan(j)
-	if !ok {
+	if r.job, r.refusal = j, mvcc.ErrNoFork; !ok {
 		return nil
 	}
 	r.propose(AppendHold(nil, j.ID, keys), nil)
-	f := r.m.Fork(j, r.now+2, r.seed, func() bool { return false }) // the clock has gone on since the last entry
-	if f != nil {
-		r.forks, r.drafts = r.forks+1, r.drafts+len(f.drafts)
-		for part := range f.Parts(50) {
-			r.propose(part, nil)
+	attempt := Attempt{Estimate: r.now + 2, Seed: r.seed, Monitor: r} // the clock has gone on since the last entry
+	var f *Fork
+	for {
+		var needs mvcc.NeedsLockError
+		if f, r.refusal = r.m.Fork(j, attempt); errors.As(r.refusal, &needs) {
+			if attempt.Locked {
+				needs.DB = mvcc.AllDatabases
+			}
+			r.propose(AppendLock(nil, j.ID, needs.DB), nil)
+			attempt.Locked, r.locks = true, r.locks+1
+		} else if attempt.CopyAll = r.refusal == mvcc.ErrCopyTooLarge; !attempt.CopyAll {
+			break
 		}
-		f.Close()
 	}
+	if f == nil {
+		r.propose(AppendGiveUp(nil, j.ID), nil)
+		return nil
+	}
+	r.forks, r.drafts = r.forks+1, r.drafts+len(f.outcome.Drafts)
+	for part := range f.Parts(50) {
+		if r.propose(part, nil); part[0] == requestChunk {
+			r.chunks++
+		}
+	}
+	f.Close()
 	return f
 }
 
@@ -80,6 +114,8 @@ func (r *forkRig) beside(request []byte, trial bool) string {
 	f := r.prepare(request)
 	if f != nil {
 		request = f.Result
+	} else if r.refusal != mvcc.ErrNoFork {
+		return string(r.job.ErrorReply(r.refusal))
 	}
 	reply, undone := r.propose(request, &Large{Fork: f})
 	if undone {
@@ -105,14 +141,15 @@ func (r *forkRig) draftsLeft() int { return r.m.Space().Store.View().Len(mvcc.Dr
 // withScripts adds reads and streams to a log, and turns some of its commands into scripts.
 func withScripts(rng *rand.Rand, log []request) []request {
 	more := strings.Split("XADD x * a 1|XADD x * a 2|XADD x MAXLEN 3 * b 2|XGROUP CREATE x g 0|XREADGROUP GROUP g c COUNT 2 STREAMS x >|COPY x k0 REPLACE|"+
-		"XRANGE x - +|HGETALL h0|LRANGE l0 0 -1|LTRIM l1 130 -1|ZRANGE z0 0 -1|SMEMBERS s0|PTTL k1|PUBLISH news text", "|")
+		"XRANGE x - +|HGETALL h0|LRANGE l0 0 -1|LTRIM l1 130 -1|ZRANGE z0 0 -1|SMEMBERS s0|PTTL k1|PUBLISH news text|"+
+		"KEYS *|KEYS k*|DBSIZE|EVAL return(redis.call('SCAN',0,'COUNT',3)) 0|EVAL return(redis.call('RANDOMKEY')) 0|OBJECT ENCODING h0", "|")
 	for i := range log {
 		q := &log[i]
 		for q.multi && rng.IntN(3) > 0 {
 			q.ops = append(q.ops, op{args: strings.Fields(more[rng.IntN(len(more))])})
 		}
 		for j := range q.ops {
-			if o := &q.ops[j]; o.args[0][0] != ' ' && rng.IntN(4) == 0 {
+			if o := &q.ops[j]; o.args[0][0] != ' ' && o.args[0] != "EVAL" && rng.IntN(4) == 0 {
 				o.args = append([]string{"EVAL", "redis.pcall(unpack(ARGV)) return redis.call(unpack(ARGV))", "0"}, o.args...)
 			}
 		}
@@ -138,8 +175,8 @@ func TestLawForks(t *testing.T) {
 				t.Fatalf("request %d, %.300s: %s; %d drafts are left", i, fmt.Sprint(q.ops), differs(other, reply), got.draftsLeft())
 			}
 		}
-		if got.forks < len(log)/3 || got.drafts < 10 {
-			t.Errorf("only %d forks and %d drafts", got.forks, got.drafts)
+		if got.forks < len(log)/3 || min(got.drafts, got.chunks, got.locks) < 5 {
+			t.Errorf("only %d forks, %d drafts, %d chunks and %d locks", got.forks, got.drafts, got.chunks, got.locks)
 		}
 		member := newCoolReplica(t, rng)
 		for entries := range slices.Chunk(got.log, 50+rng.IntN(50)) {
@@ -239,7 +276,7 @@ func TestDraftOfLostJobExpires(t *testing.T) {
 	}
 	r.crash(rand.New(rand.NewPCG(1, 1)))
 	r.do(" CLOCK 41000", "SWAPDB 1 2")
-	r.propose(AppendHold(nil, f.job, nil), nil)
+	r.propose(AppendHold(nil, r.job.ID, nil), nil)
 	if due := r.m.Space().Due(100_999, 10); len(due) > 0 {
 		t.Errorf("due while its job lives: %v", due)
 	}
@@ -259,23 +296,28 @@ func TestForkKeysMax(t *testing.T) {
 	r := newForkRig(newReplica(t))
 	for _, keys := range []int{mvcc.ForkKeysMax, mvcc.ForkKeysMax + 1} {
 		script := op{args: []string{"EVAL", "for i=1,ARGV[1] do redis.call('INCR',i) end", "0", fmt.Sprint(keys)}}
-		if forks := r.prepare(AppendCommand(nil, 0, script.bytes())) != nil; forks != (keys <= mvcc.ForkKeysMax) {
-			t.Errorf("%d keys: runs on a fork is %v", keys, forks)
+		r.beside(AppendCommand(nil, 0, script.bytes()), false)
+		if want := keys - mvcc.ForkKeysMax; r.locks != want || r.do("DBSIZE") != fmt.Sprintf(":%d\r\n", keys) {
+			t.Errorf("%d keys: %d locks, want %d; DBSIZE = %q", keys, r.locks, want, r.do("DBSIZE"))
 		}
 	}
 }
 
 // Whatever decodes as a result is encoded to the same result again.
 func FuzzResult(f *testing.F) {
-	f.Add(appendResult(nil, &keyspace.Result{
-		Seen: []mvcc.Seen{{Key: []byte("k")}}, Scripts: [][2]string{{"a", "b"}}, Messages: []keyspace.Message{{Sharded: true}},
-		Writes: []mvcc.Write{{Kind: mvcc.WriteNew, Edits: []mvcc.Edit{{Kind: mvcc.EditPut, Major: 1 << 63, Name: []byte("n"), Deadline: 5}}}},
+	encode := func(r *keyspace.Result) []byte { return appendResult(appendLongHead(nil, r), r) }
+	f.Add(encode(&keyspace.Result{
+		Seen: []mvcc.Seen{{Key: []byte("k")}}, Locked: true, Drafts: []keyspace.DraftShape{{Type: mvcc.List, Len: 3}}, Chunks: 2,
+		Effects: keyspace.Effects{
+			Scripts: [][2]string{{"a", "b"}}, Messages: []keyspace.Message{{Sharded: true}},
+			Writes: []mvcc.Write{{Kind: mvcc.WriteNew, Edits: []mvcc.Edit{{Kind: mvcc.EditPut, Major: 1 << 63, Name: []byte("n"), Deadline: 5}}}},
+		},
 	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		d := decoder{b: b}
-		if r := d.result(); !d.bad {
-			again := decoder{b: appendResult(nil, &r)}
-			if got := again.result(); again.bad || fmt.Sprint(got) != fmt.Sprint(r) {
+		if r := d.result(true); !d.bad {
+			again := decoder{b: encode(&r)}
+			if got := again.result(true); again.bad || fmt.Sprint(got) != fmt.Sprint(r) {
 				t.Errorf("%v, want %v", got, r)
 			}
 		}

@@ -19,11 +19,6 @@ import (
 // fault is the handler's error. Some commands wait instead of returning one: see blocks.
 func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Value, fault error) {
 	tx := c.Tx
-	if m.refusals != nil {
-		if reply, ok := m.refusals.known(tx); ok {
-			return reply, nil
-		}
-	}
 	var mark keyspace.Mark
 	tx.MarkIn(&mark)
 	// Internal commands that can be undone run the scripts of clients.
@@ -38,35 +33,43 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 		case reason == nil:
 			return
 		case reason == error(keyspace.ErrTooSlow):
-			v = command.ErrorReply(keyspace.ErrTooSlow)
+			fault = keyspace.ErrTooSlow
 		case reason == error(mvcc.ErrAllowance):
-			v = command.ErrorReply(keyspace.ErrTooMuch)
+			fault = keyspace.ErrTooMuch
 		case reason == error(resp.ErrTooLong): // a reply to a script
-			v = command.ErrorReply(command.ScriptTooMuch(tx.ScriptLimits().Bytes))
+			fault = command.ScriptTooMuch(tx.RunLimits().Bytes)
 		default:
 			m.survive(spec, reason)
-			v = internalError()
+			fault = errInternal
 		}
-		m.refusals.note(tx, &mark, v)
-		tx.Rollback(mark)
-		fault = nil
+		v = command.ErrorReply(fault)
+		m.rollBack(tx, &mark, fault)
 	}()
 	if bounded && !m.x.follows { // the server that is followed has done the work already
 		tx.BeginCommand()
 	}
 	v, fault = spec.Write(c)
 	if fault != nil {
-		m.killed = m.killed || command.Killed(fault)
-		if m.refusals != nil && spec.RunsScript() && !m.killed { // a script keeps its writes unless it has passed a limit
-			m.refusals.note(tx, &mark, command.ErrorReply(fault))
-		}
-		tx.Rollback(mark)
+		m.rollBack(tx, &mark, fault)
 	}
 	if fault != nil && fault != command.ErrBlocked {
 		v = command.ErrorReply(fault)
 	}
 	returned = true
 	return v, fault
+}
+
+// rollBack undoes a command that has failed. On a fork, a limit or SCRIPT KILL ends the request.
+func (m *Machine) rollBack(tx *keyspace.Tx, mark *keyspace.Mark, reason error) {
+	m.abortFork(reason)
+	tx.Rollback(*mark)
+}
+
+// abortFork panics with keyspace.AbortError if the error of a command ends a request on a fork.
+func (m *Machine) abortFork(reason error) {
+	if m.forked && (command.IsLimit(reason) || command.Killed(reason) || reason == errReplyTooLong) {
+		panic(keyspace.AbortError{Err: reason})
+	}
 }
 
 // blocks reports whether a command has to wait: it found nothing. When it is tried again, a key of another type counts as none.
@@ -77,14 +80,9 @@ func blocks(fault error, again bool) bool {
 // RunRead runs a reading handler. If that returns an error or panics, or the disk cannot be read, the reply is an error. Any goroutine may call it that
 // holds the lock of the call's view.
 func (m *Machine) RunRead(c *command.ReadCall, spec *command.Spec) (v resp.Value) {
-	if shared := c.View.SharedBudget(); shared != nil {
-		c.Budget = *shared
-		v = m.runRead(c, spec, m.replyMax())
-		*shared, c.Budget = c.Budget, keyspace.Budget{}
-		return v
-	}
 	c.Budget.Reset(c.View.RequestSteps())
-	return m.runRead(c, spec, m.replyMax())
+	v, _ = m.runRead(c, spec, m.replyMax())
+	return v
 }
 
 // replyMax returns how many bytes a reply may take on this node; 0 is any number.
@@ -95,12 +93,17 @@ func (m *Machine) replyMax() int64 {
 	return m.o.ReplyMax()
 }
 
-func replyTooLong() resp.Value { return command.ErrorReply(command.ReplyTooLong) }
+// Errors that take the place of a command's reply.
+var (
+	errReplyTooLong error = command.ReplyTooLong
+	errInternal     error = command.Error("ERR internal")
+)
 
 // runRead is RunRead for a reply of at most that many bytes; 0 is any number. It stops as soon as the reply is longer.
-func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (v resp.Value) {
+// If the reply is that of an error, err is that error.
+func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (v resp.Value, err error) {
 	if m.copying.Load() && spec.Flags&command.Loading == 0 {
-		return copyingNow
+		return copyingNow, nil
 	}
 	hurried := c.View.Hurried() && (most == 0 || most > quickReplyMax)
 	if hurried {
@@ -111,38 +114,36 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, most int64) (
 	defer func() {
 		c.View.SpendFrom(nil)
 		if reason := recover(); reason != nil {
-			if reason == error(keyspace.ErrTooSlow) {
-				v = command.ErrorReply(keyspace.ErrTooSlow)
-				return
-			}
-			if reason == error(mvcc.ErrAllowance) || reason == error(resp.ErrTooLong) {
+			switch disk, isDisk := reason.(*keyspace.DiskError); {
+			case reason == error(keyspace.ErrTooSlow):
+				err = keyspace.ErrTooSlow
+			case reason == error(mvcc.ErrAllowance) || reason == error(resp.ErrTooLong):
 				c.Budget.Made(most)
-				v = tooLongFor(c.View, hurried)
-				return
+				err = tooLongFor(c.View, hurried)
+			case isDisk:
+				err = disk.Err
+			default:
+				m.survive(spec, reason)
+				err = errInternal
 			}
-			if disk, ok := reason.(*keyspace.DiskError); ok {
-				v = command.ErrorReply(disk.Err)
-				return
-			}
-			m.survive(spec, reason)
-			v = internalError()
+			v = command.ErrorReply(err)
 		}
 	}()
 	c.Scripting = m.scripting
 	c.Budget.BeginCommand()
-	var err error
-	if t := c.View.Slots(); t != nil {
+	if t := c.View.Slots(); t != nil && !c.View.HasKeptKeys() { // the shard had those when they were kept
 		v, err = m.readInShard(t, c, spec)
 	} else {
 		v, err = spec.Read(c)
 	}
+	if err == nil && most > 0 && v.Longer(most) {
+		err = tooLongFor(c.View, hurried)
+	}
 	if err != nil {
 		v = command.ErrorReply(err)
-	} else if most > 0 && v.Longer(most) {
-		v = tooLongFor(c.View, hurried)
 	}
 	m.looked(c.View)
-	return v
+	return v, err
 }
 
 // survive reports a panic of a handler. It panics again if the handler was not the cause.
@@ -195,5 +196,3 @@ func invariantFrame() bool {
 		}
 	}
 }
-
-func internalError() resp.Value { return resp.Error("ERR internal") }

@@ -47,6 +47,8 @@ type LocalOp struct {
 	Patient  bool // the owner runs long reads itself, or calls DropKept
 	OwnArgs  bool // Args stay valid without CopyArgs. Only the server uses it
 	Discreet bool // OpRead: see keyspace.View
+	Chained  bool // it is in the chain of an earlier op of this batch: see AppendChain
+	Trial    bool // OpRequest: it may be undone. Only the server uses it
 	Blocked  bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 
 	End   int        // set by the Machine: where this op's reply ends in Out

@@ -79,6 +79,8 @@ type Options struct {
 	Drafted func(changes int)
 	// Held is told that a job of any node works on more keys, or still works, or has ended. It must copy what it keeps.
 	Held func(job uint64, keys []mvcc.Seen, held bool)
+	// HeldDatabase is told that a job of any node works on a whole database, or on mvcc.AllDatabases, until Held tells its end.
+	HeldDatabase func(job uint64, db uint32)
 
 	// Blocked is called for a command that has to wait, at its place in the log and with the store's lock held. So OnCommit is called later for
 	// everything that is committed behind it.
@@ -132,7 +134,8 @@ type Machine struct {
 	mu   sync.RWMutex
 	home atomic.Pointer[home]
 
-	loading sync.Mutex // held while a snapshot replaces the state; taken before mu
+	loading sync.Mutex  // held while a snapshot replaces the state; taken before mu
+	leaving atomic.Bool // the state is about to be closed, so forks have to end
 
 	dir     string
 	logTime atomic.Int64
@@ -160,9 +163,6 @@ type Machine struct {
 	x      execution
 
 	forked bool // it runs one request on a fork, and has no state: see fork.go
-	killed bool // a script of that request was killed
-
-	refusals *refusals // nil unless forked
 }
 
 type batchID struct{ node, incarnation, number uint64 }

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// multi runs a MULTI block. If a guard is broken, none of its ops runs; otherwise all do, even behind one that fails.
+// multi runs a MULTI block. If a guard is broken, none of its ops runs. An error of Redis is the
+// reply to its op, and the later ones run. A limit rolls back the whole block.
 func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 	from := 0 // where the reply begins
 	if op != nil {
@@ -33,8 +35,9 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 			x.local.Out = resp.NullArray().Append(x.local.Out, op.Proto)
 		}
 	}
-	slot, short := 0, false
-	x.wrote, x.late = false, nil
+	slot := 0
+	x.wrote, x.strings = false, 0
+	whole := tx.Since(keyspace.SemanticsOfRelease4) // earlier, a limit was the reply to an op too
 	tx.BeginBlock()
 	x.read.Budget.Reset(x.space.BlockSteps())
 	for range ops {
@@ -48,12 +51,8 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 			}
 			slot++
 		case kind == opCommand:
-			if err := x.queued(tx, op, holds); err != nil {
+			if err := x.queued(tx, op, holds && !(whole && x.limit != nil)); err != nil {
 				return err
-			}
-			if !short && tx.Exceeded() { // its writes are refused from here on, so its reads need not take as long again
-				short = true
-				x.read.Budget.Shorten(x.space.BlockSteps())
 			}
 		default:
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
@@ -62,10 +61,25 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 			x.piece(op, from)
 		}
 	}
-	if short {
-		x.late.Shorten(x.space.BlockSteps())
+	limit := x.limit
+	if limit == nil && !x.wrote { // to discard the reply is all there is to do, so other members need not know
+		limit = x.readLimit
+	}
+	if whole && limit != nil {
+		if x.undo(tx, op, from); op != nil {
+			x.local.Out = command.ExecAbort(command.ErrorReply(limit)).Append(x.local.Out, op.Proto)
+		}
 	}
 	return nil
+}
+
+// undo rolls back the present request, and discards its reply, which begins at from.
+func (x *execution) undo(tx *keyspace.Tx, op *LocalOp, from int) {
+	tx.Forget()
+	if op != nil {
+		op.DropKept()
+		x.local.Out, op.Long, op.Told = x.local.Out[:from], nil, 0
+	}
 }
 
 // piece moves the reply so far, which begins at from, out of Out, since Out would copy it each time it grows. If the transaction has written nothing yet,

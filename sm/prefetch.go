@@ -10,7 +10,11 @@ type prefetcher struct {
 
 // begins skips the bytes in front of a request's command. It returns false if the request has several.
 func (d *decoder) begins() bool {
-	switch kind, _ := d.kind(); kind {
+	kind, _ := d.kind()
+	if kind == requestChainFirst || kind == requestChainNext {
+		kind = d.byte()
+	}
+	switch kind {
 	case requestCommand:
 		return true
 	case requestTrial:

@@ -13,12 +13,16 @@ import (
 // quickReplyMax is how many bytes of a reply an event loop or apply makes. That takes about a millisecond.
 const quickReplyMax = 2 << 20
 
-// tooLongFor returns the reply to a read that exceeds its limit. If that was only quickReplyMax, the read has to run again elsewhere.
-func tooLongFor(view *keyspace.View, hurried bool) resp.Value {
+// blockReadSteps is how many steps the reads of a MULTI block take in apply. Its further reads are
+// deferred unless they take constant time.
+const blockReadSteps = 2_000_000
+
+// tooLongFor returns the error of a read that exceeds its limit. If that was only quickReplyMax, the read has to run again elsewhere.
+func tooLongFor(view *keyspace.View, hurried bool) error {
 	if hurried {
 		view.PutOff()
 	}
-	return replyTooLong()
+	return errReplyTooLong
 }
 
 // readOrKeep runs the read in x.read for op. If that takes long, it returns the keys for a later run instead of a reply.
@@ -28,13 +32,20 @@ func (x *execution) readOrKeep(spec *command.Spec, op *LocalOp) (resp.Value, *ke
 	if x.view.Need()&keyspace.NeedLong == 0 {
 		return v, nil
 	}
-	if args := x.read.From(0); namesItsKeys(spec) {
-		if kept := x.view.Keep(args, spec.Keys.Positions(nil, args)); kept != nil {
-			return resp.None, kept
-		}
+	if kept := x.keepKeys(spec); kept != nil {
+		return resp.None, kept
 	}
 	x.view.TakeTime()
 	return x.runReadFor(op, spec), nil
+}
+
+// keepKeys keeps the keys of the read in x.read for a later run. It returns nil if that is not possible.
+func (x *execution) keepKeys(spec *command.Spec) *keyspace.KeptKeys {
+	if !namesItsKeys(spec) {
+		return nil
+	}
+	args := x.read.From(0)
+	return x.view.Keep(args, spec.Keys.Positions(nil, args))
 }
 
 // namesItsKeys reports whether a read uses only keys that are among its arguments. Only such a read can be taken out of apply.
@@ -44,32 +55,28 @@ func namesItsKeys(spec *command.Spec) bool {
 
 // queuedRead runs a read of a MULTI block, or leaves a gap in the reply for it.
 func (x *execution) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
-	if x.space.Slots() != nil { // later the slot may be gone, and a client that finds MOVED in the reply may send the block again
-		return x.runReadFor(op, spec)
+	var v resp.Value
+	var kept *keyspace.KeptKeys
+	if op.Patient && spec.Flags&(command.Fast|command.Long) == 0 && x.read.Budget.Spent() > blockReadSteps {
+		kept = x.keepKeys(spec)
 	}
-	v, kept := x.readOrKeep(spec, op)
+	if kept == nil {
+		v, kept = x.readOrKeep(spec, op)
+	}
 	if kept != nil {
 		x.leaveGap(op, spec, x.args, kept)
 	}
 	return v
 }
 
-// leaveGap has a read make the reply to the present command later. The reads of a MULTI block share a budget.
+// leaveGap has a read make the reply to the present command later. It has the limits of a read on its own.
 func (x *execution) leaveGap(op *LocalOp, spec *command.Spec, args [][]byte, kept *keyspace.KeptKeys) {
-	if x.queue {
-		if x.late == nil {
-			x.late = &keyspace.Budget{}
-			x.late.Reset(x.space.BlockSteps())
-		}
-		kept.Budget = x.late
-		x.read.Budget.Add(keyspace.KeepingSteps(len(spec.Keys.Positions(nil, args))))
-	}
 	x.gap = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(args), Late: &LateRead{Kept: kept}}
 }
 
 // KeepString implements command.Later.
 func (x *execution) KeepString(key []byte, length int) bool {
-	if length <= quickReplyMax || x.op == nil || !x.op.Patient || x.space.Slots() != nil { // see queuedRead
+	if length <= quickReplyMax || x.op == nil || !x.op.Patient {
 		return false
 	}
 	args, view := [][]byte{[]byte("GET"), key}, x.write.Tx.View()

@@ -1,12 +1,12 @@
 package sm
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/rdb"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -19,13 +19,22 @@ func blockOf(lines ...string) []byte {
 	return AppendMulti(nil, nil, ops)
 }
 
+// release3 is the semantics version of release 0.3.0, whose logs must end where they did.
+const release3 = uint64(keyspace.SemanticsOfLongPops)
+
+// aborted returns the reply to a block that has exceeded the limit of an error reply.
+func aborted(reply string) string {
+	return "-EXECABORT Transaction discarded because of: " + reply[len("-ERR "):]
+}
+
 func scriptOf(text string) []byte {
 	return AppendCommand(nil, 0, [][]byte{[]byte("EVAL"), []byte(text), []byte("0")})
 }
 
-// TestStoringAgainIsRefused: one command may store all that the allowance permits, and small writes may follow. Storing it again may not.
+// TestStoringAgainIsRefused: one command may store all that the allowance permits, and small writes may follow. Storing it again may not,
+// in a log of release 0.3.0.
 func TestStoringAgainIsRefused(t *testing.T) {
-	r := newWorkRig(t, NewestSemantics)
+	r := newWorkRig(t, release3)
 	r.do("SADD wide " + strings.Repeat("x", 3000))
 	for _, line := range []string{"SUNIONSTORE wide wide", "COPY wide d REPLACE", "COPY l d REPLACE"} {
 		r.expect(r.multi(nil, line, "SET k v"), "*2|:1|+OK|")
@@ -38,7 +47,7 @@ func TestErrorsOfScriptsCountSteps(t *testing.T) {
 	r := newWorkRig(t, NewestSemantics)
 	r.do(" CONFIG request-steps-max 1000000")
 	for script, refused := range map[string]bool{"pcall(error,('x'):rep(1e5))": false, "error(('x'):rep(1e5))": true} {
-		if got := r.multi(nil, slices.Repeat([]string{"EVAL " + script + " 0"}, 9)...); strings.HasSuffix(got, tooSlow) != refused {
+		if got := r.multi(nil, slices.Repeat([]string{"EVAL " + script + " 0"}, 9)...); (got == aborted(tooSlow)) != refused {
 			t.Errorf("%s ends with %q", script, got[max(len(got)-40, 0):])
 		}
 	}
@@ -52,112 +61,64 @@ func TestPendingEntriesCountSteps(t *testing.T) {
 		r.do(line)
 	}
 	for n, refused := range map[int]bool{50: false, 150: true} {
-		if got := r.multi(nil, slices.Repeat([]string{"XREADGROUP GROUP g c STREAMS x 1"}, n)...); strings.HasSuffix(got, tooSlow) != refused {
+		if got := r.multi(nil, slices.Repeat([]string{"XREADGROUP GROUP g c STREAMS x 1"}, n)...); (got == aborted(tooSlow)) != refused {
 			t.Errorf("%d deliveries end with %q", n, got[len(got)-40:])
 		}
 	}
 }
 
-// TestListedPendingEntriesCountSteps: one XINFO may list all the pending entries that it can walk over. The next of its block pays for them.
-func TestListedPendingEntriesCountSteps(t *testing.T) {
+// TestLongReadsOfBlockAreDeferred: when the reads of a block have taken long in apply, the others run later, also short ones.
+func TestLongReadsOfBlockAreDeferred(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
-	for i := range 200 {
-		r.do(fmt.Sprint("XADD x ", i+1, " f v"))
-	}
-	for _, line := range []string{"XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "XTRIM x MAXLEN 0", " CONFIG request-steps-max 10000"} {
-		r.do(line)
-	}
-	const all, few = "XINFO STREAM x FULL COUNT 0", "XINFO STREAM x FULL COUNT 1"
-	for _, c := range []struct {
-		block   []string
-		refused bool
-	}{
-		{[]string{all, "XLEN x"}, false},
-		{[]string{few, few}, false},
-		{[]string{all, all}, true},
-	} {
-		if got := r.multi(nil, c.block...); strings.Contains(got, tooSlow) != c.refused {
-			t.Errorf("%q ends with %q", c.block, got[len(got)-40:])
-		}
-	}
-}
-
-// TestReadsBehindRefusedWrites: a block whose writes have used up their steps has few left for its reads.
-func TestReadsBehindRefusedWrites(t *testing.T) {
-	r := newWorkRig(t, NewestSemantics)
-	reads := slices.Repeat([]string{"BITCOUNT long"}, 3)
-	r.expect(r.multi(nil, reads...), "*3|:4|:4|:4|")
-	r.expect(r.multi(nil, slices.Concat([]string{"GETDEL long", "STRLEN long"}, reads)...), "*5|"+tooSlow+":10000|"+strings.Repeat(tooSlow, 3))
-}
-
-// TestPutOffReadsShareSteps: the long reads of a block run later, and have one budget there too.
-func TestPutOffReadsShareSteps(t *testing.T) {
-	r := newWorkRig(t, NewestSemantics)
-	r.do("SADD large" + numbered(5000, "m%d"))
-	r.do(" CONFIG request-steps-max 2000000")
+	r.do("SADD s" + numbered(4000, "m%d"))
 	b := &batch{}
-	b.add(blockOf(slices.Repeat([]string{"SINTERCARD 1 large"}, 50)...), LocalOp{Patient: true})
+	b.add(blockOf(slices.Repeat([]string{"SINTERCARD 1 s"}, 100)...), LocalOp{Patient: true})
 	r.run(b)
-	long, refused := b.local.Ops[0].Long, 0
+	long := b.local.Ops[0].Long
+	if long == nil || len(long.Reads) < 50 || len(long.Reads) == 100 {
+		t.Fatalf("want most of 100 reads deferred, and not the first: %+v", long)
+	}
 	r.m.RLock()
 	defer r.m.RUnlock()
-	for i := range len(long.Pieces) {
-		if read := long.Reads[i]; read != nil {
-			view, _ := r.m.Space().Resume(read.Late.Kept)
-			var call command.ReadCall
-			call.Reset(read.Args, &view, resp.RESP2)
-			if r.m.RunRead(&call, read.Spec).IsError() {
-				refused++
-			}
-			view.Release()
+	for _, read := range long.Reads {
+		view, _ := r.m.Space().Resume(read.Late.Kept)
+		var call command.ReadCall
+		call.Reset(read.Args, &view, resp.RESP2)
+		if n, _ := r.m.RunRead(&call, read.Spec).Integer(); n != 4000 {
+			t.Errorf("SINTERCARD = %d, want 4000", n)
 		}
-	}
-	if len(long.Reads) != 50 || refused == 0 || refused > 10 {
-		t.Errorf("%d of %d reads were refused, want the last few of 50", refused, len(long.Reads))
+		view.Release()
 	}
 }
 
-// TestScriptSavesWithinBudget: on a fork the commands of a script count less only as far as the request has steps, and counters always do.
-func TestScriptSavesWithinBudget(t *testing.T) {
-	for _, c := range []struct {
-		budget, calls int
-		call          string
-		passes        bool
-	}{
-		{200_000, 1000, "'incr', 'n'", true}, // as a million do at the default
-		{200_000, 1500, "'incr', 'n'", false},
-		{200_000, 1500, "'exists', 'n'", false},
-		{2_000_000, 1500, "'exists', 'n'", true},
-	} {
-		r := newForkRig(newReplica(t), " CONFIG script-steps-max 200000", fmt.Sprint(" CONFIG request-steps-max ", c.budget))
-		got := r.beside(scriptOf(fmt.Sprintf("for i = 1, %d do redis.call(%s) end return 1", c.calls, c.call)), false)
-		if passes := got == ":1\r\n"; passes != c.passes || r.forks != 1 {
-			t.Errorf("%+v = %q on %d forks", c, got, r.forks)
-		}
-	}
-}
-
-// TestBlockStaysOnFork: a write that passes a limit does not send its block to the log, and the replies are those of apply.
-func TestBlockStaysOnFork(t *testing.T) {
-	const endless = "EVAL redis.call('set','k','2');for/i=1,1e9/do/end 0"
+// TestLimitRollsBackBlock: in the log and on a fork, and whichever limit it is.
+func TestLimitRollsBackBlock(t *testing.T) {
 	for _, c := range [][]string{
-		{" CONFIG script-steps-max 10000", "SET a 1", endless, "GET k", endless, "SET b 1"},
-		{" CONFIG max-result-size 10000", "SET a 1", "COPY s d", "COPY s e", "EXISTS d e", "SET b 1"},
+		{"script-steps-max 10000", "EVAL redis.call('set','k','2');for/i=1,1e9/do/end 0"},
+		{"script-memory-max 1048576", "EVAL redis.call('set','k','2');return/('x'):rep(2e6) 0"},
+		{"max-result-size 10000", "COPY s d", "COPY s e"},
+		{"request-steps-max 4000", "SETRANGE d 9999 x", "GETDEL d"},
 	} {
 		var ops []Op
-		for _, line := range c[1:] {
+		for _, line := range slices.Concat([]string{"SET a 1", "INCR s"}, c[1:], []string{"GET k", "SET b 1"}) {
 			args := words(line)
 			args[1] = []byte(strings.ReplaceAll(string(args[1]), "/", " "))
 			ops = append(ops, Op{Args: args})
 		}
-		request, before := AppendMulti(nil, nil, ops), []string{"SET k 1", "SADD s a b c d e", c[0]}
-		r, plain := newForkRig(newReplica(t), before...), newForkRig(newReplica(t), before...)
-		want, _ := plain.propose(request, nil)
-		if got := r.beside(request, false); got != want || r.forks != 1 {
-			t.Errorf("%q = %q on %d forks, want %q on one", c, got, r.forks, want)
-		}
-		if look := "EXISTS a b d e k"; r.do(look) != plain.do(look) || r.do("GET k") != "$1\r\n1\r\n" {
-			t.Errorf("%q leaves other keys than in apply", c)
+		request := AppendMulti(nil, nil, ops)
+		for way, run := range map[string]func(r *forkRig) string{
+			"in the log": func(r *forkRig) string { reply, _ := r.propose(request, nil); return reply },
+			"on a fork":  func(r *forkRig) string { return r.beside(request, true) },
+		} {
+			r := newForkRig(newReplica(t), "SET k 1", "SADD s a b c d e", " CONFIG "+c[0])
+			before := r.m.Space().Store.Revision()
+			got, limit := run(r), strings.Fields(c[0])[0]
+			if !strings.HasPrefix(got, "-EXECABORT") || !strings.Contains(got, limit) || strings.Count(got, "\n") != 1 {
+				t.Errorf("%s, %s: EXEC = %q, want one error that names the limit", limit, way, got)
+			}
+			if r.m.Space().Store.Revision() != before || r.do("EXISTS a b d e") != ":0\r\n" || r.do("GET k") != "$1\r\n1\r\n" {
+				t.Errorf("%s, %s: the block has left changes", limit, way)
+			}
 		}
 	}
 }
@@ -178,7 +139,7 @@ func TestRestoredFunctionsAreCounted(t *testing.T) {
 	restore := Op{Args: [][]byte{[]byte("FUNCTION"), []byte("RESTORE"), payload}}
 	b := &batch{}
 	b.add(AppendMulti(nil, nil, []Op{restore, restore}), LocalOp{})
-	if got := r.run(b)[0]; !strings.HasSuffix(got, tooSlow) {
-		t.Errorf("got %s, want the second one refused", got)
+	if got := r.run(b)[0]; got != aborted(tooSlow) {
+		t.Errorf("got %s, want the block refused", got)
 	}
 }

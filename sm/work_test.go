@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sort"
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -84,11 +86,16 @@ func TestRepeatedWorkIsRefused(t *testing.T) {
 
 // TestWorkOfTransactions: the writes of a block share a budget. Its reads run on one member only, so they must not use that one up.
 func TestWorkOfTransactions(t *testing.T) {
-	r := newWorkRig(t, NewestSemantics)
+	r := newWorkRig(t, release3)
 	block := func(line string) string { return r.multi(nil, append(slices.Repeat([]string{line}, 60), "SET k v")...) }
 	r.expect(block("LREM l 0 none"), "*61|"+strings.Repeat(":0|", 25)+strings.Repeat(tooSlow, 36))
 	r.expect(block("LPOS l none"), "*61|"+strings.Repeat("$-1|", 25)+strings.Repeat(tooSlow, 35)+"+OK|")
 	r.expect(r.do("LREM l 0 none"), ":0|")
+
+	r = newWorkRig(t, NewestSemantics)
+	r.expect(block("LREM l 0 none"), aborted(tooSlow))
+	r.expect(r.multi(nil, slices.Repeat([]string{"LPOS l none"}, 60)...), aborted(tooSlow))
+	r.expect(r.do("EXISTS k"), ":0|")
 }
 
 func TestStepsAtTheLimit(t *testing.T) {
@@ -163,25 +170,34 @@ func TestGapsAreZeros(t *testing.T) {
 	}
 }
 
-// TestStepsWithoutReply: a member that makes no reply refuses a block from the same command on.
+// TestStepsWithoutReply: a member that makes no reply counts as many steps for a block.
 func TestStepsWithoutReply(t *testing.T) {
 	lines := append([]string{
 		"XREADGROUP GROUP g a STREAMS x >", "XCLAIM x g b 0 1 2 2", "XAUTOCLAIM x g a 0 -", "XREADGROUP GROUP g a STREAMS x 0",
 		"XREADGROUP GROUP g b CLAIM 0 STREAMS x >", "HGETDEL h FIELDS 1 f", "LPOP l 3", "BITCOUNT long",
 	}, slices.Repeat([]string{"INCRBYFLOAT n 1"}, 100)...)
-	heard, unheard := newWorkRig(t, NewestSemantics), newWorkRig(t, NewestSemantics)
-	for _, line := range []string{"XADD x 1 f v", "XADD x 2 f " + strings.Repeat("v", 1000), "XGROUP CREATE x g 0", " CONFIG request-steps-max 20000"} {
-		unheard.expect(unheard.do(line), heard.do(line))
-	}
-	if got := heard.multi(nil, lines...); !strings.Contains(got, "$1|1|") || !strings.HasSuffix(got, tooSlow) {
-		t.Fatalf("the budget does not end among the increments: %s", got)
-	}
 	var ops []Op
 	for _, line := range lines {
 		ops = append(ops, Op{Args: words(line)})
 	}
-	unheard.apply(SealBatch(nil, unheard.header(1), AppendMulti(nil, nil, ops)))
-	unheard.expect(unheard.do("GET n"), heard.do("GET n"))
+	for _, version := range []uint64{release3, NewestSemantics} {
+		passes := func(steps int, heard bool) bool {
+			r := newWorkRig(t, version)
+			for _, line := range []string{"XADD x 1 f v", "XADD x 2 f " + strings.Repeat("v", 1000), "XGROUP CREATE x g 0"} {
+				r.do(line)
+			}
+			if r.do(fmt.Sprint(" CONFIG request-steps-max ", steps)); heard {
+				r.multi(nil, lines...)
+			} else {
+				r.apply(SealBatch(nil, r.header(1), AppendMulti(nil, nil, ops)))
+			}
+			return r.do("GET n") == "$3|100|"
+		}
+		needs := 1 + sort.Search(1<<18, func(steps int) bool { return passes(steps+1, true) })
+		if !passes(needs, false) || passes(needs-1, false) {
+			t.Errorf("version %d: with a reply the block takes %d steps, and without one more or fewer", version, needs)
+		}
+	}
 }
 
 func TestPatternsCountSteps(t *testing.T) {
@@ -200,7 +216,7 @@ func TestRepliesToWrites(t *testing.T) {
 	r.reopen()
 	value := strings.Repeat("x", 2000)
 	r.do("SET k " + value)
-	want := "$2000|" + value + "|-" + string(replyTooLong().Text()) + "|+OK|"
+	want := "$2000|" + value + "|-" + string(command.ErrorReply(errReplyTooLong).Text()) + "|+OK|"
 	r.expect(r.multi(nil, "GETEX k PERSIST", "GETEX k PERSIST", "SET a 1"), "*3|"+want)
 	r.expect(strings.Join(r.run(new(batch).command("GETEX k PERSIST").command("GETEX k PERSIST").command("SET a 1")), ""), want)
 }

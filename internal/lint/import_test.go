@@ -59,7 +59,7 @@ var mayImport = map[string]string{
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards": "commit members sm command keyspace mvcc conf resp resp/words internal/client",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
-	"large":  "commit sm command keyspace mvcc conf resp",
+	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
 
 	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"members/alarm":    "",

@@ -1,0 +1,162 @@
+package keyspace
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// A background request that depends on a whole database cannot name its keys in its result. It
+// locks the database instead. The lock is optimistic: apply refuses no write for it, but the first
+// change of the database breaks it, and the result is accepted only while the lock is intact. Nodes
+// help by delaying the writes of their clients: see package large.
+//
+// In a cache, keys expire all the time. So time stands still in a locked database, for readers too.
+// Otherwise a reader could see a key expire whose time to live the result then extends.
+//
+// Locks are part of the state, since all members must agree on whether a result is accepted.
+
+// lockLife is for how many milliseconds a lock lasts after the last entry of its job.
+const lockLife = 5000
+
+// locksRow is the m row with the locks: locksFormat, and the fields of each lock as varints.
+const (
+	locksRow    = "locks"
+	locksFormat = 1
+)
+
+type databaseLock struct {
+	job      uint64
+	db       uint32 // or mvcc.AllDatabases
+	since    int64  // the log time at which the database stands still
+	deadline int64
+}
+
+func (l *databaseLock) covers(db uint32) bool {
+	return l.db == db || l.db == mvcc.AllDatabases || db == mvcc.AllDatabases
+}
+
+// LockDatabase locks a database for a job from this point of the log on, or all databases. It
+// replaces the job's earlier lock. It returns false if another job has a lock that overlaps.
+func (tx *Tx) LockDatabase(job uint64, db uint32) bool {
+	tx.dropLocks(func(l *databaseLock) bool { return l.job == job || l.deadline <= tx.now })
+	s := tx.space
+	if slices.ContainsFunc(s.locks, func(l databaseLock) bool { return l.covers(db) }) {
+		return false
+	}
+	s.locks = append(s.locks, databaseLock{job, db, tx.now, tx.counted + lockLife})
+	tx.saveLocks()
+	return true
+}
+
+// RenewLock extends the lock of a job, if it has one that is intact.
+func (tx *Tx) RenewLock(job uint64) {
+	if l := tx.space.lockOf(job, tx.now); l != nil {
+		l.deadline = tx.counted + lockLife
+		tx.saveLocks()
+	}
+}
+
+// Unlock ends the lock of a job.
+func (tx *Tx) Unlock(job uint64) { tx.dropLocks(func(l *databaseLock) bool { return l.job == job }) }
+
+// BreakLocks ends all locks.
+func (tx *Tx) BreakLocks() { tx.dropLocks(func(*databaseLock) bool { return true }) }
+
+// breakLocksBy ends the locks of the databases that have changes, and those that have timed out.
+func (tx *Tx) breakLocksBy(changes []mvcc.Change) {
+	tx.dropLocks(func(l *databaseLock) bool {
+		all, ks := l.db == mvcc.AllDatabases, mvcc.Keyspace(0)
+		if !all {
+			ks = tx.mv.Keyspace(l.db)
+		}
+		for i := range changes {
+			c := &changes[i]
+			if c.Keyspace != mvcc.DraftSpace && (all || c.Keyspace == ks) {
+				return true
+			}
+		}
+		return l.deadline <= tx.now
+	})
+}
+
+func (tx *Tx) dropLocks(drop func(*databaseLock) bool) {
+	s, before := tx.space, len(tx.space.locks)
+	if s.locks = slices.DeleteFunc(s.locks, func(l databaseLock) bool { return drop(&l) }); len(s.locks) < before {
+		tx.saveLocks()
+	}
+}
+
+// lockOf returns the lock of a job, or nil if it has none at that log time.
+func (s *Space) lockOf(job uint64, now int64) *databaseLock {
+	for i := range s.locks {
+		if l := &s.locks[i]; l.job == job && now < l.deadline {
+			return l
+		}
+	}
+	return nil
+}
+
+// TimeIn returns the time up to which deadlines have passed in a database when the clock shows now.
+// That is now itself unless the database is locked. It needs the store's read lock.
+func (s *Space) TimeIn(db uint32, now int64) int64 {
+	for i := range s.locks {
+		if l := &s.locks[i]; l.covers(db) && now < l.deadline && db != mvcc.DraftDatabase {
+			return min(l.since, now)
+		}
+	}
+	return now
+}
+
+// AnyLocked reports whether a database is locked at that time. It needs the store's read lock.
+func (s *Space) AnyLocked(now int64) bool {
+	return slices.ContainsFunc(s.locks, func(l databaseLock) bool { return now < l.deadline })
+}
+
+// leaseIsLocked reports whether a lease has keys in a locked database.
+func (s *Space) leaseIsLocked(id uint64, now int64) bool {
+	if !s.AnyLocked(now) {
+		return false
+	}
+	return slices.ContainsFunc(s.Store.View().Databases(), func(b mvcc.DatabaseBinding) bool {
+		return s.TimeIn(b.Database, now) < now && s.Leases.Attached(id, uint32(b.Keyspace)) > 0
+	})
+}
+
+func (tx *Tx) saveLocks() {
+	if len(tx.space.locks) == 0 {
+		tx.batch.DropMeta(locksRow)
+		return
+	}
+	row := []byte{locksFormat}
+	for _, l := range tx.space.locks {
+		for _, n := range []uint64{l.job, uint64(l.db), uint64(l.since), uint64(l.deadline)} {
+			row = binary.AppendUvarint(row, n)
+		}
+	}
+	tx.batch.SetMeta(locksRow, row)
+}
+
+func (s *Space) loadLocks() {
+	row := s.Store.Meta(locksRow)
+	if row == nil {
+		return
+	}
+	if len(row) == 0 || row[0] != locksFormat {
+		panic(fmt.Sprintf("keyspace: row of locks has unknown format: % x", row))
+	}
+	rest := row[1:]
+	next := func() uint64 {
+		n, size := binary.Uvarint(rest)
+		if size <= 0 {
+			panic(fmt.Sprintf("keyspace: damaged row of locks: % x", row))
+		}
+		rest = rest[size:]
+		return n
+	}
+	for len(rest) > 0 {
+		s.locks = append(s.locks, databaseLock{job: next(), db: uint32(next()), since: int64(next()), deadline: int64(next())})
+	}
+}
