@@ -1,0 +1,3 @@
+// Package workloads runs what job queues, rate limiters and cache frameworks send, at ten times the
+// usual size, on a node with 1 GB and on redis-server. Replies and data must be equal.
+package workloads
