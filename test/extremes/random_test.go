@@ -19,7 +19,7 @@ var (
 	duration = flag.Duration("duration", 0, "send requests for this long, in place of -rounds")
 	only     = flag.String("only", "", "send only requests whose description matches this regular expression")
 	findings = flag.Int("findings", 20, "stop after so many")
-	tries    = flag.Int("tries", 1, "how often a request has to be too slow, on new nodes, to be a finding; for a machine whose speed varies")
+	tries    = flag.Int("tries", 1, "how often a request has to delay a read too long, on new nodes, to be a finding; for a machine whose speed varies")
 )
 
 // roundsOfNode is how many rounds share a node. Then a new one begins with the first keys, since random commands delete and spoil them.
@@ -32,7 +32,8 @@ type request struct {
 	deaf     int // so many clients send the commands and read nothing; 0: one client, which reads
 }
 
-// TestExtremes: any request is answered or refused within seconds, and the node lives within its memory.
+// TestExtremes: whatever a client sends, the node lives within its memory and keeps answering reads.
+// A request that is refused has changed nothing.
 func TestExtremes(t *testing.T) {
 	s := newSubject(t)
 	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)
@@ -53,7 +54,7 @@ func TestExtremes(t *testing.T) {
 			first := took
 			if took, err = s.tryAgain(history, q, *tries-1); err == nil {
 				doubted++
-				t.Logf("round %d took %s, and %s when it was repeated: %s", round, first, took, q.what)
+				t.Logf("in round %d a read waited for %s, and %s when it was repeated: %s", round, first, took, q.what)
 				took = 0
 			}
 		}
@@ -63,10 +64,10 @@ func TestExtremes(t *testing.T) {
 			t.Errorf("%s: %v\n(round %d; to repeat: -seed %d -first %d -rounds %d)", q.what, err, round, *seed, s.since, s.tried)
 			s.Kill()
 		} else if took > *within/2 {
-			t.Logf("round %d took %s: %s", round, took, q.what)
+			t.Logf("in round %d a read waited for %s: %s", round, took, q.what)
 		}
 	}
-	t.Logf("%d requests from %d commands, %d findings, %d too slow only at first", sent, len(s.table), found, doubted)
+	t.Logf("%d requests from %d commands, %d refused, %d findings, %d too slow only at first", sent, len(s.table), s.refused, found, doubted)
 }
 
 func randomRequest(r *rand.Rand, table []syntax) request {

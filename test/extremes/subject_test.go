@@ -2,6 +2,7 @@ package extremes
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,8 +20,14 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// make extremes allows two seconds. The default is for a run beside all other tests, where shared caches make the same work take longer.
-var within = flag.Duration("within", 5*time.Second, "time that the node may take for a request")
+var (
+	within = flag.Duration("within", 5*time.Second, "time for which the node may leave a read unanswered")
+	// With the default of 28 seconds, a campaign would send few requests.
+	requestTime = flag.String("request-time", "1s", "request-time-max of most nodes")
+)
+
+// In a long run, about one node in defaultTimeEvery has the default request-time-max.
+const defaultTimeEvery = 40
 
 const (
 	wide      = 100_000 // bytes of a long element
@@ -37,6 +45,7 @@ type subject struct {
 	table  []syntax
 
 	since, tried int // its first round, and how many it has had
+	refused      int // requests of all nodes that have exceeded a limit
 }
 
 func newSubject(t *testing.T) *subject {
@@ -88,7 +97,11 @@ func (s *subject) renew(round int) {
 	if err := errors.Join(os.RemoveAll(s.copied), os.CopyFS(s.copied, os.DirFS(s.filled))); err != nil {
 		s.t.Fatal(err)
 	}
-	started, err := process.Start(s.line, s.Port, s.copied, startIn, "--ballast-size", "0")
+	limit := *requestTime
+	if *long && round/roundsOfNode%defaultTimeEvery == defaultTimeEvery/8 {
+		limit = "0"
+	}
+	started, err := process.Start(s.line, s.Port, s.copied, startIn, "--ballast-size", "0", "--request-time-max", limit)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -101,37 +114,78 @@ func (s *subject) spent() bool {
 	return err != nil || held > memory/4
 }
 
-// try sends a request, and then a write of another client. It returns the time until both were answered. On a busy machine only the
-// node's processor time counts, since the rest is the fault of other programs.
-func (s *subject) try(q request) (took time.Duration, err error) {
+// try sends a request, and then a write of another client. Meanwhile a third client reads. try
+// returns the longest wait of that reader. On a busy machine only the node's CPU time counts for
+// it, since the rest is the fault of other programs.
+func (s *subject) try(q request) (wait time.Duration, err error) {
 	s.tried++
-	began, before, done, addr := time.Now(), s.busy(), make(chan error, 1), s.Addr
+	done, addr := make(chan error, 1), s.Addr
+	reads, stopReading := readBeside(addr)
+	defer stopReading()
+	go func() {
+		refused, err := q.send(addr)
+		if refused {
+			s.refused++
+		}
+		done <- err
+	}()
 	most := *within * time.Duration(1+q.deaf/50) // many clients make many requests
-	go func() { done <- q.send(addr) }()
+	lastRead, busyThen := time.Now(), s.busy()
 	look := time.NewTicker(lookEvery)
 	defer look.Stop()
 	for answered := false; !answered; {
+		wait = max(wait, min(time.Since(lastRead), s.busy()-busyThen))
 		select {
 		case err = <-done:
 			answered = true
+		case <-reads:
+			lastRead, busyThen = time.Now(), s.busy()
 		case <-look.C:
 		case <-s.Done():
-			return took, fmt.Errorf("the node ended:\n%s", s.Tail())
+			return wait, fmt.Errorf("the node ended:\n%s", s.Tail())
 		}
 		if peak := s.PeakRSS(); peak > memory {
-			return took, fmt.Errorf("the node took %d MB", peak>>20)
+			return wait, fmt.Errorf("the node took %d MB", peak>>20)
 		}
-		if took = min(time.Since(began), s.busy()-before); took > 2*most {
-			return took, fmt.Errorf("no answer after %s", took)
+		if wait > 2*most {
+			return wait, fmt.Errorf("no read was answered for %s", wait)
 		}
 	}
-	if err == nil && took > most {
-		err = fmt.Errorf("%w: %s", errSlow, took)
+	if err == nil && wait > most {
+		err = fmt.Errorf("%w: a read waited for %s", errSlow, wait)
 	}
-	return took, err
+	return wait, err
 }
 
-// errSlow means that the answer came, but took up to twice the time that it may.
+// readBeside reads a key again and again, and reports each answer. It connects again if a request
+// has closed its connection.
+func readBeside(addr string) (answers <-chan struct{}, stop func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	answered := make(chan struct{})
+	go func() {
+		var c *wire.Conn
+		for tick := time.Tick(lookEvery); ctx.Err() == nil; <-tick {
+			if c == nil {
+				if c, _ = wire.Dial(addr, replyIn); c == nil {
+					continue
+				}
+				opened := c
+				context.AfterFunc(ctx, func() { opened.Close() })
+			}
+			if _, err := c.Do("EXISTS", "neighbour"); err != nil {
+				c = nil
+				continue
+			}
+			select {
+			case answered <- struct{}{}:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return answered, stop
+}
+
+// errSlow means that a read was answered, but took up to twice the time that it may.
 var errSlow = errors.New("too slow")
 
 // tryAgain repeats a slow request up to n times, each on a new node that has got the requests before it.
@@ -160,47 +214,99 @@ func (s *subject) busy() (sum time.Duration) {
 	return sum
 }
 
-func (q request) send(addr string) error {
+// send reports whether the request has exceeded a limit. Then it must have changed nothing.
+func (q request) send(addr string) (refused bool, err error) {
 	var out []byte
 	for _, args := range q.commands {
 		out = wire.AppendCommand(out, args...)
 	}
 	out = wire.AppendCommand(wire.AppendCommand(out, "RESET"), "ECHO", lastWord)
+	before, err := ask(addr, []string{"REVISION"})
+	if err != nil {
+		return false, err
+	}
+	limits := []string{"request-steps-max", "request-time-max", "script-steps-max", "script-memory-max", "max-result-size", "EXECABORT"}
+	if len(q.commands) > 1 { // a single write stays though its reply is too long
+		limits = append(limits, "the reply is larger")
+	}
 	for range max(q.deaf, 1) {
 		c, err := net.DialTimeout("tcp", addr, replyIn)
 		if err != nil {
-			return err
+			return false, err
 		}
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(replyIn))
+		c.SetDeadline(time.Now().Add(requestIn))
 		if q.deaf > 0 {
 			c.Write(out) // the node may have closed the connection
 			continue
 		}
 		go c.Write(out) // a server that is busy with the first replies reads no more
-		if err := readToEnd(c); err != nil {
-			return err
+		if refused, err = readToEnd(c, limits); err != nil {
+			return false, err
 		}
 	}
-	return writeBeside(addr)
+	if refused {
+		err = changedNothing(addr, before.Int)
+	}
+	return refused, errors.Join(err, writeBeside(addr))
 }
 
-// readToEnd drops replies up to lastWord. A closed connection counts as a refusal.
-func readToEnd(c net.Conn) error {
+// requestIn is how long a request may take on a busy machine, with the time for its reply.
+const requestIn = 3 * time.Minute
+
+// errorMax is more than the length of an error that names a limit.
+const errorMax = 300
+
+// readToEnd drops replies up to lastWord, and reports whether an error among them names one of the
+// limits. A closed connection counts as an answer.
+func readToEnd(c net.Conn, limits []string) (refused bool, _ error) {
 	buf := make([]byte, 256<<10)
 	for kept := 0; ; {
 		n, err := c.Read(buf[kept:])
 		got := buf[:kept+n]
+		for rest, found := got, true; found && !refused; {
+			if _, rest, found = bytes.Cut(rest, []byte("-E")); found {
+				text, _, _ := strings.Cut("E"+string(rest[:min(len(rest), errorMax)]), "\r")
+				refused = slices.ContainsFunc(limits, func(name string) bool { return strings.Contains(text, name) })
+			}
+		}
 		switch {
 		case bytes.Contains(got, []byte("-ERR internal")):
-			return errors.New("the command panicked")
+			return refused, errors.New("the command panicked")
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return err
+			return refused, err
 		case err != nil, bytes.Contains(got, []byte(lastWord)):
-			return nil
+			return refused, nil
 		}
-		kept = copy(buf, got[max(len(got)-len(lastWord), 0):])
+		kept = copy(buf, got[max(len(got)-errorMax, 0):])
 	}
+}
+
+// changedNothing returns an error if the change feed has a change after a revision, other than an expiry.
+func changedNothing(addr string, revision int64) error {
+	changes, err := ask(addr, []string{"XRANGE", "__changes+keys__", fmt.Sprint(revision + 1), "+", "COUNT", "20"})
+	for _, change := range changes.Elems {
+		fields := change.Elems[1].Fields()
+		last, _ := ask(addr, []string{"SELECT", fields["db"]}, []string{"HISTORY", fields["key"], "REV", "COUNT", "1", "WHO"})
+		if !strings.Contains(last.String(), "server: expiry") {
+			return fmt.Errorf("it was refused, and has left the change %.200s", change)
+		}
+	}
+	return err
+}
+
+// ask sends commands on a connection of their own, and returns the last reply.
+func ask(addr string, commands ...[]string) (r wire.Reply, err error) {
+	c, err := wire.Dial(addr, replyIn)
+	if err != nil {
+		return r, err
+	}
+	defer c.Close()
+	c.Deadline(time.Now().Add(replyIn))
+	for i := 0; i < len(commands) && err == nil; i++ {
+		r, err = c.Do(commands[i]...)
+	}
+	return r, err
 }
 
 // writeBeside returns when a write is applied. The request before may have been answered with TIMEOUT, and still be at work.
