@@ -56,16 +56,20 @@ func TestUpgrade(t *testing.T) {
 
 	g.stage("one new member, which leads")
 	g.lead(c)
-	g.sendCases(a, newCoverage())
-	g.killUnderWrites(b, g.old, c)
+	if !testing.Short() {
+		g.sendCases(a, newCoverage())
+		g.killUnderWrites(b, g.old, c)
+	}
 	g.catchUpBySnapshot(a, g.old, c)
 
 	g.stage("two new members")
 	g.check(b.Stop(patience))
 	g.start(b, g.new)
 	g.lead(a)
-	g.catchUpBySnapshot(b, g.new, a)
-	g.killUnderWrites(a, g.old, b)
+	if !testing.Short() {
+		g.catchUpBySnapshot(b, g.new, a)
+		g.killUnderWrites(a, g.old, b)
+	}
 	if used, _ := g.semantics(c); used != g.from.Semantics {
 		t.Fatalf("semantics version %d is in force while a member knows only %d", used, g.from.Semantics)
 	}
