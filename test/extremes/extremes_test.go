@@ -229,6 +229,8 @@ func TestLargeResults(t *testing.T) {
 			multi(1000, func(int) string { return "GET string" }),
 			multi(3000, func(int) string { return "LRANGE list 0 -1" }),
 			multi(100, func(int) string { return "APPEND grows " + strings.Repeat("x", 500<<10) }))
+	} else {
+		n.do([]string{"CONFIG", "SET", "request-time-max", "3000"})
 	}
 	for _, commands := range list {
 		what := strings.Join(commands[len(commands)/2], " ")
