@@ -76,10 +76,11 @@ type heap struct {
 	prefetched [PrefetchMax]uint32
 }
 
-func newHeap(onHeap bool) heap {
+func newHeap(o *Options) heap {
+	onHeap := o.HeapMemory
 	h := heap{
 		cells:    slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		values:   slab.New(slab.Options{Heap: onHeap}),
+		values:   slab.New(slab.Options{Heap: onHeap, Background: o.Background}),
 		pastSlab: slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 		tables:   slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 		colls:    slab.New(slab.Options{Narrow: true, Heap: onHeap}),

@@ -112,7 +112,7 @@ func (s *Store) Fork(o ForkOptions) *Fork {
 		real: s, o: o, base: s.current + forkAhead,
 		taken: map[Keyspace]int{}, known: map[forkName]bool{}, colls: map[uint32]*forkCollection{},
 	}
-	own := &Store{index: newIndex(s.seed, s.o.HeapMemory), current: f.base}
+	own := &Store{index: newIndex(s.seed, &Options{HeapMemory: s.o.HeapMemory}), current: f.base}
 	own.batch.s, own.batch.tx.s, own.batch.tx.b = own, own, &own.batch
 	own.fork, f.Store, f.Batch = f, own, &own.batch
 	return f

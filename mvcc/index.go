@@ -80,9 +80,9 @@ type rebound struct {
 // and that needs no row.
 const madeFirst = 1 << 31
 
-func newIndex(seed uint64, onHeap bool) *index {
+func newIndex(seed uint64, o *Options) *index {
 	return &index{
-		heap: newHeap(onHeap), hash: newHasher(seed),
+		heap: newHeap(o), hash: newHasher(seed),
 		spaces: map[Keyspace]*space{}, bound: map[uint32][]binding{},
 		nodes: btree.NewFreeListG[uint32](btree.DefaultFreeListSize),
 	}

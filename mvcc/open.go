@@ -167,7 +167,7 @@ func (s *Store) rebuild(faults <-chan error) error {
 
 // reindex builds the index from the records.
 func (s *Store) reindex(st *state) error {
-	s.index = newIndex(s.seed, s.o.HeapMemory)
+	s.index = newIndex(s.seed, &s.o)
 	s.compacted, s.made = st.compacted, st.made
 	s.current, s.chain = st.revision, st.chain
 	if err := s.replay(st.revision); err != nil {

@@ -49,6 +49,10 @@ type Options struct {
 	// other. The store itself starts no goroutine.
 	Run func(n int, job func(i int))
 
+	// Background starts work that nobody waits for: giving the memory of a very long value back to
+	// the system. If it is nil, the caller does that work, with the lock held.
+	Background func(work func())
+
 	// HeapMemory keeps slabs on Go's heap, where the race detector and tests can watch them.
 	HeapMemory bool
 

@@ -388,7 +388,7 @@ func elementRecords(x *index) (all [][]byte) {
 
 // FuzzRecord checks that no input breaks the decoder, and that an accepted put can be written again.
 func FuzzRecord(f *testing.F) {
-	x := newIndex(1, true)
+	x := newIndex(1, &Options{HeapMemory: true})
 	_, c := x.newCell(5, []byte("key"))
 	c.modMain, c.createMain, c.version = 9, 7, 3
 	c.setAttr(Attr{Type: String, Deadline: 1234567})
@@ -417,7 +417,7 @@ func FuzzRecord(f *testing.F) {
 				out = appendElementGone(nil, k, &r.element, r.ofSide(), rev)
 			}
 		case kindPut:
-			x := newIndex(1, true)
+			x := newIndex(1, &Options{HeapMemory: true})
 			ref, c := x.newCell(r.keyspace, r.key)
 			c.modMain, c.modSub, c.createMain, c.createSub, c.version = main, sub, r.create.Main, r.create.Sub, r.version
 			c.setAttr(r.attr)

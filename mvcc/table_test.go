@@ -9,7 +9,7 @@ import (
 
 // TestTableAgainstMap drives a table through growth and decay beside a map.
 func TestTableAgainstMap(t *testing.T) {
-	x := newIndex(3, true)
+	x := newIndex(3, &Options{HeapMemory: true})
 	tab := newTable(x.tables)
 	rnd := rand.New(rand.NewPCG(9, 9))
 	refs := map[string]uint32{}
@@ -80,7 +80,7 @@ func checkTable(t *testing.T, x *index, tab *table, refs map[string]uint32) {
 
 // Keys whose hashes are all the same still work, only slowly.
 func TestTableOfEqualHashes(t *testing.T) {
-	x := newIndex(3, true)
+	x := newIndex(3, &Options{HeapMemory: true})
 	tab := newTable(x.tables)
 	var refs []uint32
 	for i := range 2000 {
@@ -104,7 +104,7 @@ func TestTableOfEqualHashes(t *testing.T) {
 // Every key is picked with about the same frequency, in small tables and large ones.
 func TestTablePickIsUniform(t *testing.T) {
 	for _, n := range []int{3, 700, 3 * pickWalkMax} {
-		x := newIndex(1, true)
+		x := newIndex(1, &Options{HeapMemory: true})
 		tab := newTable(x.tables)
 		count := map[uint32]int{}
 		for i := range n {

@@ -37,6 +37,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			Seed:          from.Seed,
 			Anew:          from.Fresh,
 			Run:           pool.SideBySide,
+			Background:    func(work func()) { go work() },
 			Logger:        pebbleLogger{srv.log, srv.fatal},
 			OpenFiles:     o.OwnFiles / 2,
 			Trouble:       srv.trouble.tell,

@@ -55,6 +55,10 @@ type Options struct {
 	Narrow bool // every Ref fits 32 bits, and the arena holds at most 32 GiB
 	Heap   bool // take chunks from Go's heap, as systems without mmap do: for tests and the race detector
 	Brief  bool // Heap, in small chunks: for an arena that has one reader and is then left to the collector
+
+	// Background starts work that need not be waited for. Free uses it to unmap a very large slot,
+	// which takes a millisecond for every few megabytes. If it is nil, Free does that itself.
+	Background func(work func())
 }
 
 // Stats are bytes of an arena.
@@ -268,7 +272,7 @@ func (a *Arena) Stats() Stats { return a.stats }
 func (a *Arena) Release() {
 	for id := range a.chunks {
 		if k := &a.chunks[id]; k.class == large && k.heap == nil {
-			unmapMemory(k.mapping())
+			unmapLarge(k.mapping(), k.size)
 		}
 	}
 	for _, region := range append(a.small.regions, a.huge.regions...) {
@@ -349,11 +353,26 @@ func (a *Arena) mapChunk(k *chunk, size int) {
 func (a *Arena) unmapChunk(k *chunk) {
 	switch {
 	case k.heap != nil:
-	case k.class == large:
-		unmapMemory(k.mapping())
-	default:
+	case k.class != large:
 		a.putBack(k.mem, k.huge)
+	case k.size > unmapPiece && a.o.Background != nil:
+		mapping, size := k.mapping(), k.size
+		a.o.Background(func() { unmapLarge(mapping, size) })
+	default:
+		unmapLarge(k.mapping(), k.size)
 	}
+}
+
+// unmapPiece is how many bytes are given back to the system in one call. During the call, other
+// threads of the process cannot map memory.
+const unmapPiece = 4 << 20
+
+// unmapLarge unmaps the addresses of a large slot, of which size bytes are in use.
+func unmapLarge(mapping []byte, size int) {
+	for at := 0; at+unmapPiece < size; at += unmapPiece {
+		vacate(mapping[at : at+unmapPiece])
+	}
+	unmapMemory(mapping)
 }
 
 // link puts a chunk in front of its class' list of those with room.

@@ -256,3 +256,24 @@ func TestLargeBriefArena(t *testing.T) {
 		t.Errorf("the first chunk has %d bytes, want %d", small.chunks[1].room, briefChunk)
 	}
 }
+
+// Free leaves the unmapping of a very large slot to the background, and only that.
+func TestLargeSlotsAreUnmappedInTheBackground(t *testing.T) {
+	var started []func()
+	a := New(Options{Background: func(work func()) { started = append(started, work) }})
+	defer a.Release()
+	for size, want := range map[int]int{unmapPiece: 0, 3*unmapPiece + 1: 1} {
+		r := a.Alloc(size)
+		if a.chunks[r>>chunkBits].heap != nil {
+			t.Skip("this system maps no memory")
+		}
+		a.Bytes(r, size)[size-1] = 1
+		if a.Free(r); len(started) != want || a.Stats().Mapped != 0 {
+			t.Errorf("%d bytes: %d calls of Background, want %d; %d bytes are mapped", size, len(started), want, a.Stats().Mapped)
+		}
+		for _, work := range started {
+			work()
+		}
+		started = nil
+	}
+}
