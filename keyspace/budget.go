@@ -50,6 +50,11 @@ type Budget struct {
 	commands int         // that have begun, with those of scripts
 	cold     *coldValues // nil until the request keeps one
 
+	// A read may exceed limit by the steps that it takes without the store's lock, up to ceiling.
+	ceiling  int64
+	unlocked int64 // such steps of the pauses that have ended, less spent at the beginning of the present one
+	pauses   int   // that have begun and not ended
+
 	fork      *Fork // is asked every checkSteps whether the request may go on; nil in apply and for reads
 	unchecked int64 // steps since then
 }
@@ -63,6 +68,7 @@ type grant struct {
 // Reset begins a request with that many steps.
 func (b *Budget) Reset(steps int64) {
 	b.spent, b.limit, b.before, b.owed, b.due, b.trial, b.commands, b.waiting = 0, steps, 0, 0, 0, 0, 0, b.waiting[:0]
+	b.ceiling, b.unlocked = 0, 0
 	if b.granted != nil || b.cold != nil {
 		b.granted, b.cold = nil, nil
 	}
@@ -79,7 +85,7 @@ func (b *Budget) BeginCommand() {
 // BeginCall gives the whole budget to the next command that a script calls.
 func (b *Budget) BeginCall() {
 	if b != nil {
-		b.before = b.spent
+		b.before, b.unlocked = b.spent, 0
 		b.commands++
 	}
 }
@@ -124,8 +130,35 @@ func (b *Budget) checkFork(steps int64) {
 }
 
 func (b *Budget) judge() {
-	if b.addGrants(); b.spent-b.before > b.limit {
+	if len(b.waiting) > 0 {
+		b.addGrants()
+	}
+	spent, unlocked := b.spent-b.before, b.unlocked
+	if b.pauses > 0 {
+		unlocked += b.spent
+	}
+	if spent > b.limit && (spent > b.ceiling || spent-unlocked > b.limit) {
 		panic(ErrTooSlow)
+	}
+}
+
+// beginPause is called when a read releases the store's lock, and endPause when it takes it again.
+// Pauses may nest. b may be nil.
+func (b *Budget) beginPause() {
+	if b == nil {
+		return
+	}
+	if b.pauses++; b.pauses == 1 {
+		b.unlocked -= b.spent
+	}
+}
+
+func (b *Budget) endPause() {
+	if b == nil {
+		return
+	}
+	if b.pauses--; b.pauses == 0 {
+		b.unlocked += b.spent
 	}
 }
 
@@ -165,7 +198,11 @@ func (tx *Tx) Budget() *Budget { return tx.work.budget }
 func (v *View) Budget() *Budget { return v.work.budget }
 
 // SpendFrom makes the view's reads count for b.
-func (v *View) SpendFrom(b *Budget) { v.work.budget = b }
+func (v *View) SpendFrom(b *Budget) {
+	if v.work.budget = b; v.held != nil {
+		v.held.budget = b
+	}
+}
 
 // RequestSteps returns the steps with which the budget of a request begins.
 func (s *Space) RequestSteps() int64 { return s.bounds.requestSteps }
@@ -178,13 +215,12 @@ func (tx *Tx) BeginBlock() {
 	tx.space.budget.limit = min(tx.space.budget.limit, tx.space.bounds.blockSteps)
 }
 
-// RequestSteps is Space.RequestSteps. A read that pauses holds up nobody, so its default does not
-// depend on the memory of the members.
-func (v *View) RequestSteps() int64 {
-	if v.Pauses && !v.space.bounds.stepsAreSet {
-		return requestStepsMost
+// ResetBudget begins the budget of a read on this view. By default it is low only for the steps
+// that the read takes with the store's lock, since the others hold up nobody.
+func (v *View) ResetBudget(b *Budget) {
+	if b.Reset(v.space.bounds.requestSteps); v.Pauses && !v.space.bounds.stepsAreSet {
+		b.ceiling = requestStepsMost
 	}
-	return v.space.bounds.requestSteps
 }
 
 // searchKeys adds the steps for a walk over the keys of the database.

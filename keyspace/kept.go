@@ -49,7 +49,8 @@ func (v *View) Keep(args [][]byte, positions []int) *KeptKeys {
 	if len(positions) >= longMin || len(set.all) >= keptMax {
 		return nil
 	}
-	k := &KeptKeys{set: set, db: v.db, now: v.now, keys: map[string]keptKey{}, held: holdings{pause: v.space.Store.Pause()}}
+	k := &KeptKeys{set: set, db: v.db, now: v.now, keys: map[string]keptKey{}}
+	k.held.begin(v.space.Store)
 	for _, at := range positions {
 		if it, ok := v.Glance(args[at]); ok && !k.add(v, it) {
 			k.held.release()

@@ -53,15 +53,31 @@ func (v *View) Passed() bool { return v.mv.Err() != nil }
 // holdings are what a view that pauses has read, until Release.
 type holdings struct {
 	pause       mvcc.Pause
+	budget      *Budget // is told of pauses; may be nil
 	collections []mvcc.Collection
 	values      []*mvcc.HeldValue
 }
 
 func (v *View) holdings() *holdings {
 	if v.held == nil {
-		v.held = &holdings{pause: v.space.Store.Pause()}
+		v.held = &holdings{budget: v.work.budget}
+		v.held.begin(v.space.Store)
 	}
 	return v.held
+}
+
+func (h *holdings) begin(store *mvcc.Store) {
+	pause := store.Pause()
+	var relock func() // the same function for every pause
+	resume := func() {
+		h.budget.endPause()
+		relock()
+	}
+	h.pause = func() func() {
+		relock = pause()
+		h.budget.beginPause()
+		return resume
+	}
 }
 
 func (h *holdings) release() {

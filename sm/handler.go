@@ -80,7 +80,7 @@ func blocks(fault error, again bool) bool {
 // RunRead runs a reading handler. If that returns an error or panics, or the disk cannot be read, the reply is an error. Any goroutine may call it that
 // holds the lock of the call's view.
 func (m *Machine) RunRead(c *command.ReadCall, spec *command.Spec) (v resp.Value) {
-	c.Budget.Reset(c.View.RequestSteps())
+	c.View.ResetBudget(&c.Budget)
 	v, _ = m.runRead(c, spec, m.replyMax())
 	return v
 }

@@ -172,7 +172,6 @@ func TestScriptsOfOneRequest(t *testing.T) {
 	r := scripted(t)
 	r.do(" CONFIG request-steps-max 1000000")
 	const slow = "local/n=0/repeat/n=n+1;type(1)until/n>6e4"
-	r.do(" CONFIG script-steps-max 900000")
 	long := "return{" + strings.Repeat("1,", 3000)
 	for _, line := range []string{"EVAL " + strings.ReplaceAll(slow, "/", "--[[]]") + " 0", "SCRIPT LOAD " + long + "}", "SCRIPT LOAD " + long} {
 		if got := r.multi(nil, line, line, line); strings.Count(got, "request-steps-max") != 1 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 const tooSlow = "-ERR the request takes more steps than request-steps-max allows: raise it, or do the work in parts|"
@@ -228,5 +229,25 @@ func TestLongElementsCountTwice(t *testing.T) {
 	r.do(" CONFIG max-result-size 100000")
 	for _, line := range []string{"SUNIONSTORE d s", "COPY s d", "RPUSH d " + long} {
 		r.expect(r.do(line), tooMuch)
+	}
+}
+
+// By default a long read is limited only in the steps that it takes with the store's lock.
+func TestReadsWithoutTheLockHaveMoreSteps(t *testing.T) {
+	r := newTypedRig(t, NewestSemantics)
+	r.do("ZADD z" + numbered(3000, "1 m%d"))
+	r.do(" CONFIG " + keyspace.MemoryOf(1) + " 1000000") // 100 million steps
+	r.m.RLock()
+	defer r.m.RUnlock()
+	// The walk keeps the lock for its first thousand members.
+	for sources, refused := range map[int]bool{600: false, 1400: true} {
+		view, args := r.m.View(0, 0, true), words(fmt.Sprint("ZINTERCARD ", sources, strings.Repeat(" z", sources)))
+		view.Pauses = true
+		var call command.ReadCall
+		call.Reset(args, &view, resp.RESP2)
+		got := r.m.RunRead(&call, r.m.o.Table.Lookup(args[0]))
+		if view.Release(); got.IsError() != refused || call.Budget.Spent() < 100_000_000 {
+			t.Errorf("%d sources: %q after %d steps", sources, got.Text(), call.Budget.Spent())
+		}
 	}
 }
