@@ -98,7 +98,7 @@ func (g *Group) others(contacts []string) (list []string) {
 	return list
 }
 
-// isThis tells whether an address is certainly this node's: the one that others know, or its client port by another name of the loopback.
+// isThis tells whether an address is certainly this node's: the one that others know, or its client port at a loopback address on which it listens.
 func (g *Group) isThis(address string) bool {
 	if address == g.Own.Client {
 		return true
@@ -108,7 +108,18 @@ func (g *Group) isThis(address string) bool {
 		return false
 	}
 	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	if host != "localhost" && !ip.IsLoopback() {
+		return false
+	}
+	return slices.ContainsFunc(bindHosts(g.Conf.View().List("bind")), func(bound bindHost) bool {
+		own := net.ParseIP(bound.name)
+		return own.IsUnspecified() || own != nil && own.Equal(ip) || isLocalhost(bound.name) && isLocalhost(host)
+	})
+}
+
+// isLocalhost reports whether a host is localhost, or an address that this name stands for.
+func isLocalhost(host string) bool {
+	return host == "localhost" || host == "127.0.0.1" || host == "::1"
 }
 
 // sameCluster refuses a directory whose node belongs to another cluster than the members that --join names. A member that does not answer does not matter.

@@ -77,3 +77,22 @@ func TestJoinTakesTheClustersMemory(t *testing.T) {
 		t.Errorf("%s, %v", got, err)
 	}
 }
+
+func TestContactsThatAreThisNode(t *testing.T) {
+	contacts := []string{"127.0.0.1:7001", "localhost:7001", "127.0.0.2:7001", "127.0.0.3:7001", "127.0.0.1:7002"}
+	for bind, want := range map[string][]string{
+		"127.0.0.1": {"127.0.0.2:7001", "127.0.0.3:7001", "127.0.0.1:7002"},
+		"127.0.0.2": {"127.0.0.1:7001", "localhost:7001", "127.0.0.3:7001", "127.0.0.1:7002"},
+		"0.0.0.0":   {"127.0.0.1:7002"},
+	} {
+		set, _, err := conf.Load([]string{"--port", "7001", "--bind", bind}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := New(Options{Conf: set, Log: slog.New(slog.DiscardHandler)})
+		g.Own.Client = bind + ":7001"
+		if got := g.others(contacts); !slices.Equal(got, want) {
+			t.Errorf("bind %s: the others are %v, want %v", bind, got, want)
+		}
+	}
+}
