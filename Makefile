@@ -2,6 +2,9 @@
 
 .PHONY: build package package-cluster test race ci lint crash chaos etcd kubernetes bench-etcd failover goredis smoke compat differential extremes bench bench-memory bench-elements bench-compaction bench-cluster bigkeys docs
 
+# As in the packages; only the race detector needs cgo.
+export CGO_ENABLED = 0
+
 build:
 	go build -o redoubt ./cmd/redoubt
 
@@ -17,7 +20,7 @@ test:
 	go test ./...
 
 race:
-	go test -race -short ./...
+	CGO_ENABLED=1 go test -race -short ./...
 
 ci:
 	bash .ci/run
@@ -46,7 +49,7 @@ chaos:
 PREVIOUS ?= last
 CHANGED ?= 20
 upgrade:
-	CGO_ENABLED=0 go test ./test/upgrade -count=1 -timeout 2h -v -args -previous $(PREVIOUS) -changed $(CHANGED) -seed $(SEED)
+	go test ./test/upgrade -count=1 -timeout 2h -v -args -previous $(PREVIOUS) -changed $(CHANGED) -seed $(SEED)
 
 # What the cases of test/release/cases.txt lead to: at the semantics version that is not released yet, and by the source of each release.
 golden:
