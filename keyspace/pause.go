@@ -53,7 +53,7 @@ func (v *View) Passed() bool { return v.mv.Err() != nil }
 // holdings are what a view that pauses has read, until Release.
 type holdings struct {
 	pause       mvcc.Pause
-	budget      *Budget // is told of pauses; may be nil
+	budget      *Budget // notified of pauses; may be nil
 	collections []mvcc.Collection
 	values      []*mvcc.HeldValue
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // This file reports the reads of clients with a cache to Options.Cached. The order of a request's
-// reads and writes decides what its client is told, wherever the request runs:
+// reads and writes decides which invalidations it causes, wherever the request runs:
 //
 //	GET k, INCR k           k is invalidated
 //	INCR k, GET k           k is not invalidated, and is tracked from then on

@@ -79,7 +79,7 @@ type Options struct {
 	Drafted func(changes int)
 	// Held is told that a job of any node works on more keys, or still works, or has ended. It must copy what it keeps.
 	Held func(job uint64, keys []mvcc.Seen, held bool)
-	// HeldDatabase is told that a job of any node works on a whole database, or on mvcc.AllDatabases, until Held tells its end.
+	// HeldDatabase is called when a job of any node starts to use a whole database, or mvcc.AllDatabases. Held reports its end.
 	HeldDatabase func(job uint64, db uint32)
 
 	// Blocked is called for a command that has to wait, at its place in the log and with the store's lock held. So OnCommit is called later for

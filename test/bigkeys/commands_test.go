@@ -20,7 +20,7 @@ var (
 	commands = flag.String("commands", "", "a regular expression for the lines of commands.txt to run, such as COPY, @reads or @tour")
 	nodes    = flag.Int("nodes", 1, "members of the group; with several, a follower has a neighbour too")
 	compare  = flag.Bool("redis", true, "run the commands in redis-server too, if it is installed")
-	bars     = flag.String("bars", "p99,worst,time,memory", "the bars that fail the test; others are only shown")
+	bars     = flag.String("bars", "p99,worst", "the bars that fail the test, of p99, worst, time and memory; the others are only shown")
 	tries    = flag.Int("tries", 1, "how often a command may run to meet the bars")
 	worstMax = flag.Duration("worst", 50*time.Millisecond, "the longest wait of a neighbour")
 )

@@ -28,7 +28,7 @@ var directives = []string{"hash-max-listpack-entries", "16", "hash-max-listpack-
 type side struct {
 	name    string
 	command string
-	like70  bool // it is told to keep no set in a listpack, so that encodings and SSCAN can be compared with Redis 7.0
+	like70  bool // configured to keep no set in a listpack, so that encodings and SSCAN can be compared with Redis 7.0
 	port    int
 	dir     string
 	srv     *process.Server

@@ -156,8 +156,8 @@ func (s *stream) deliver(d delivery) error {
 	return nil
 }
 
-// flush sends all that is queued, and ends forbidden watches. It returns a revision, and the watches that now have exactly the events up to it. A client that is told
-// such a revision goes on behind it when it connects again.
+// flush sends all that is queued, and ends forbidden watches. It returns a revision, and the watches that now have exactly the events
+// up to it. A client that receives such a revision resumes after it when it reconnects.
 func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	s.f.mu.Lock()
 	s.f.step()
