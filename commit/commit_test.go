@@ -17,8 +17,8 @@ func TestFates(t *testing.T) {
 	}{
 		{nil, resp.None},
 		{replica.ErrNotApplied, NoQuorum},
-		{replica.ErrReplyLost, replyLost},
-		{fmt.Errorf("batch 7: %w", replica.ErrReplyLost), replyLost},
+		{replica.ErrReplyLost, ReplyLost},
+		{fmt.Errorf("batch 7: %w", replica.ErrReplyLost), ReplyLost},
 		{errors.New("too late"), OutcomeUnknown},
 	} {
 		if got := faultOf(c.err); string(got.Encode(resp.RESP2)) != string(c.want.Encode(resp.RESP2)) {

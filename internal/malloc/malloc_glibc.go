@@ -33,6 +33,12 @@ static void stats(int64_t *used, int64_t *free) {
 */
 import "C"
 
+// mapMin is the size in bytes from which an allocation is a mapping of its own, which goes back to the system when it is freed.
+//
+// By default glibc raises that limit to the largest mapping that was ever freed, up to 32 MiB. Memtables are freed by several threads, and each
+// thread's arena would keep the room of one: 146 MiB after a load of a million hashes.
+const mapMin = 1 << 20
+
 // GiveBack makes large allocations go back to the system when they are freed. Call it at the start of the program.
 func GiveBack() { C.map_from(mapMin) }
 
