@@ -33,6 +33,9 @@ const (
 	sliceBytes    = 24
 )
 
+// sortResultBytes is the memory that a string of the result needs at least, until it is in a reply or a list.
+const sortResultBytes = 2 * sliceBytes
+
 // sortItem is an element with the value to sort it by.
 type sortItem struct {
 	item  []byte
@@ -230,6 +233,9 @@ func sortFirst[T any](list []T, n int, compare func(a, b T) int) {
 func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
 	for range get { // one by one, since the product of both may overflow
 		v.allowance.Take(len(list) * sliceBytes)
+	}
+	if v.Fork() != nil { // its allowance has no bound, and its monitor has to see the whole allocation
+		v.allowance.Allocates(len(list) * len(get) * sortResultBytes)
 	}
 	var out [][]byte
 	v.UnlockedFor(len(list), func() {
