@@ -135,16 +135,42 @@ func (s *Session) wayOfBlock(ops []queued, few int) large.Way {
 		slowMax = 1
 	}
 	for _, q := range ops {
-		if e := q.entry; e.Read != nil && e.Write == nil && e.Flags&command.Fast == 0 {
-			if slow++; slow > slowMax || large.MayExceedLimits(e.Spec, q.args, few) {
+		if q.isSlowRead() {
+			if slow++; slow > slowMax || large.MayExceedLimits(q.entry.Spec, q.args, few) {
 				return large.Beside
 			}
 		}
 	}
-	if len(ops) > few {
+	if len(ops) > few || slow > 0 && s.mayExceedReplyLimit(ops, slow > large.PartialReadsMax) {
 		return large.Beside
 	}
 	return large.Trial
+}
+
+// isSlowRead reports whether the command is a read that does not take constant time.
+func (q queued) isSlowRead() bool {
+	return q.entry.Read != nil && q.entry.Write == nil && q.entry.Flags&command.Fast == 0
+}
+
+// mayExceedReplyLimit reports whether a transaction writes, and its reads list keys that take half
+// the limit of a reply. With many set, each slow read counts as listing its keys.
+func (s *Session) mayExceedReplyLimit(ops []queued, many bool) bool {
+	lists := func(q queued) bool { return q.isSlowRead() && (many || large.ListsAll(q.entry.Spec, q.args)) }
+	writes := func(q queued) bool { return q.entry.Write != nil }
+	room := s.svc.replyMax() / 2
+	if room == 0 || !slices.ContainsFunc(ops, lists) || !slices.ContainsFunc(ops, writes) {
+		return false
+	}
+	open := s.svc.machine.RLock()
+	defer s.svc.machine.RUnlock()
+	for _, q := range ops {
+		if open && lists(q) {
+			for _, at := range q.entry.Keys.Positions(nil, q.args) {
+				room -= s.svc.machine.Space().KeyMemory(s.db, q.args[at])
+			}
+		}
+	}
+	return room < 0
 }
 
 func (l *loop) beginTrial() {

@@ -235,3 +235,14 @@ func (v *View) MemoryUsage(it mvcc.Item) int64 {
 	}
 	return v.space.Store.KeyMemory(it.Ref)
 }
+
+// KeyMemory returns the memory that a key takes now, or 0 if there is none. It needs the store's
+// read lock, and does not count as a use of the key.
+func (s *Space) KeyMemory(db uint32, key []byte) int64 {
+	mv := s.Store.View()
+	it, ok := mv.Lookup(mv.Keyspace(db), key)
+	if !ok {
+		return 0
+	}
+	return s.Store.KeyMemory(it.Ref)
+}

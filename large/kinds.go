@@ -150,6 +150,9 @@ func onlyRemoves(s *command.Spec) bool {
 const (
 	// SlowReadsMax is how many reads that do not take constant time a block in the log may have.
 	SlowReadsMax = 1000
+	// PartialReadsMax is how many such reads are assumed to return only a small part of their keys,
+	// unless ListsAll says otherwise.
+	PartialReadsMax = 16
 
 	combinedKeysMax = 16      // of one union, intersection or difference in such a block
 	readArgsMax     = 4000    // of any read in such a block
@@ -179,6 +182,17 @@ func MayExceedLimits(s *command.Spec, args [][]byte, few int) bool {
 		}
 	}
 	return s.Flags&command.Long != 0 || len(args) > readArgsMax
+}
+
+// ListsAll reports whether the reply to a read may be as large as the collections at its keys.
+func ListsAll(s *command.Spec, args [][]byte) bool {
+	switch s.Name {
+	case "HGETALL", "HKEYS", "HVALS", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "ZUNION", "ZINTER", "ZDIFF", "DUMP":
+		return true
+	case "LRANGE", "ZRANGE", "ZREVRANGE":
+		return len(args) > 3 && string(args[2]) == "0" && string(args[3]) == "-1"
+	}
+	return false
 }
 
 // stepsOfChange is how many steps a trial may take for each change that it may make.

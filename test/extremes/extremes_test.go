@@ -203,6 +203,25 @@ func TestManyNamesOfChanges(t *testing.T) {
 	}
 }
 
+// TestLongReplyRollsBackTransaction: the reads of a short transaction return more than a reply may take.
+func TestLongReplyRollsBackTransaction(t *testing.T) {
+	n := start(t)
+	for i := range 20 {
+		n.do([]string{"HSET", "hash", strings.Repeat("x", wide) + strconv.Itoa(i), "v"})
+	}
+	for _, read := range []string{"HKEYS hash", "HRANDFIELD hash 20"} {
+		said := n.do(multi(200, func(i int) string {
+			if i == 0 {
+				return "SET written 1"
+			}
+			return read
+		})...)
+		if left := n.do([]string{"EXISTS", "written"}); !strings.Contains(said, "EXECABORT") || !strings.HasSuffix(left, "0") {
+			t.Errorf("%s: EXEC = %.100s, and EXISTS = %s", read, said, left)
+		}
+	}
+}
+
 // TestLargeResults: commands and MULTI blocks whose result or reply is far larger than the request are answered or refused.
 func TestLargeResults(t *testing.T) {
 	n := start(t)
@@ -217,6 +236,7 @@ func TestLargeResults(t *testing.T) {
 		{append([]string{"MGET"}, times(10_000, "string")...)},
 		{{"COPY", "bitmap", "d"}},
 		{append(strings.Fields("SORT list BY nosort"), append(times(10_000, "GET", "string"), "STORE", "d")...)},
+		{slices.Concat(strings.Fields("SORT zset BY nosort"), times(1000, "GET", "none"), []string{"STORE", "d"})},
 		{append(strings.Fields("SORT_RO list BY nosort"), times(10_000, "GET", "#")...)},
 		{append([]string{"ZUNIONSTORE", "d", "10000"}, times(10_000, "zset")...)},
 		{append([]string{"ZUNION", "10000"}, times(10_000, "zset")...)},
