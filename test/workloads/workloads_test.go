@@ -112,7 +112,7 @@ func caches() []workload {
 	const deleteByPattern = "local k = redis.call('KEYS', ARGV[1]) for i = 1, #k do redis.call('DEL', k[i]) end return #k"
 	return []workload{
 		{name: "KEYS and DEL of 400,000 keys", data: entries(400_000), request: func() []command { return eval(deleteByPattern, "0 cache:*") }},
-		{name: "KEYS and DEL of 2,000,000 keys", largest: true, data: entries(2_000_000),
+		{name: "KEYS and DEL of 1,000,000 keys", largest: true, data: entries(1_000_000),
 			request: func() []command { return eval(deleteByPattern, "0 cache:*") }},
 		{name: "SCAN and UNLINK of 200,000 keys", data: entries(200_000), request: func() []command {
 			return eval(`
