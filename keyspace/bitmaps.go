@@ -159,7 +159,7 @@ func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 		return 0, nil
 	}
 	tx.take(op.scratch(n))
-	out := op.inPieces(sources, n)
+	out := op.inPieces(sources, n, tx.work.budget)
 	tx.work.read(n)
 	tx.Lookup(dest) // a key past its deadline ends first
 	tx.Put(dest, mvcc.Attr{Type: mvcc.String, Hint: HintRaw}, out)

@@ -176,7 +176,7 @@ func TestBitOpInPieces(t *testing.T) {
 			texts, whole, n = append(texts, Text{plain: s}), append(whole, s), max(n, len(s))
 		}
 		want := make([]byte, n)
-		if op.into(want, whole); !bytes.Equal(op.inPieces(texts, n), want) {
+		if op.into(want, whole); !bytes.Equal(op.inPieces(texts, n, nil), want) {
 			t.Errorf("round %d: operation %d differs", round, op)
 		}
 	}

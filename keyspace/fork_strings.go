@@ -28,14 +28,17 @@ func (tx *Tx) text(it mvcc.Item) Text {
 }
 
 // inPieces returns the result of the operation. n is the length of the longest text. Pieces stay in the processor's cache, and those with only
-// zeros take no memory.
-func (op BitOp) inPieces(texts []Text, n int) []byte {
+// zeros take no memory. The budget, which may be nil, has paid already, and only lets a fork be aborted.
+func (op BitOp) inPieces(texts []Text, n int, b *Budget) []byte {
 	pieces, out := make([][]byte, len(texts)), mvcc.Zeros(n)
 	result := make([]byte, min(n, textPiece))
 	for at := 0; at < n; at += textPiece {
 		texts, pieces = withoutEnded(texts, pieces, at)
 		for i, t := range texts {
 			from, to := min(at, t.Len()), min(at+textPiece, t.Len())
+			if b != nil && b.fork != nil {
+				b.checkFork(int64((to - from) / bytesOfStep))
+			}
 			if t.held == nil {
 				pieces[i] = t.plain[from:to]
 			} else {

@@ -222,6 +222,15 @@ func TestLongReplyRollsBackTransaction(t *testing.T) {
 	}
 }
 
+// TestLongBitOpIsAborted: each source is quick, and all together take minutes.
+func TestLongBitOpIsAborted(t *testing.T) {
+	n := start(t)
+	n.do([]string{"SETBIT", "bitmap", "4294967295", "1"}, []string{"CONFIG", "SET", "request-time-max", "1000"})
+	if said := n.do(append([]string{"BITOP", "XOR", "d"}, times(1000, "bitmap")...)); !strings.Contains(said, "took more than") {
+		t.Errorf("BITOP = %s", said)
+	}
+}
+
 // TestLargeResults: commands and MULTI blocks whose result or reply is far larger than the request are answered or refused.
 func TestLargeResults(t *testing.T) {
 	n := start(t)
