@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// few is a small table of commands.
-func few() *Commands {
+// smallTable is a small table of commands.
+func smallTable() *Commands {
 	return NewCommands([]Command{
 		{Name: "get", Categories: Read | String | Fast}, {Name: "set", Categories: Write | String | Slow}, {Name: "mget", Categories: Read | String | Fast},
 		{Name: "touch", Categories: Read | Keyspace | Fast}, {Name: "publish", Categories: PubSub | Fast}, {Name: "psubscribe", Categories: PubSub | Slow},
@@ -19,17 +19,17 @@ func few() *Commands {
 	})
 }
 
-// TestUsers tries the lines of testdata/users.txt, which say how to read them.
+// TestUsers runs the cases in testdata/users.txt, which documents its own format.
 func TestUsers(t *testing.T) {
 	text, err := os.ReadFile("testdata/users.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	rules := Rules{Commands: few()}
+	rules := Rules{Commands: smallTable()}
 	var user *User
 	var asked, got string
 	for number, line := range strings.Split(string(text), "\n") {
-		question := ""
+		call := ""
 		switch {
 		case line == "" || line[0] == '#' && asked == "":
 			continue
@@ -37,22 +37,22 @@ func TestUsers(t *testing.T) {
 			user = rules.NewUser("u")
 			continue
 		case line[0] == '>' || line[0] == '?':
-			question = line
+			call = line
 		}
-		if question == "" {
+		if call == "" {
 			if asked == "" || line != got {
 				t.Errorf("line %d: %s\n gives %s\n want  %s", number+1, asked, got, line)
 			}
 			asked = ""
 			continue
 		}
-		asked = question
-		words, err := split(question[1:])
+		asked = call
+		words, err := split(call[1:])
 		if err != nil {
 			t.Fatalf("line %d: %v", number+1, err)
 		}
-		if question[0] == '?' {
-			got = judged(rules.Commands, user, words)
+		if call[0] == '?' {
+			got = checkCall(rules.Commands, user, words)
 			continue
 		}
 		next, err := rules.Set(user, texts(words))
@@ -72,8 +72,8 @@ func texts(words []word) (list []string) {
 	return list
 }
 
-// judged asks for a command as testdata/users.txt writes it.
-func judged(c *Commands, u *User, words []word) string {
+// checkCall checks a command that is written as in testdata/users.txt.
+func checkCall(c *Commands, u *User, words []word) string {
 	id, known := c.ID(strings.ToLower(words[0].text))
 	if !known {
 		return "unknown"
@@ -100,7 +100,7 @@ func judged(c *Commands, u *User, words []word) string {
 
 // TestCommandRules compares a selector's list, from which redundant rules are dropped, with the list of all rules that were set.
 func TestCommandRules(t *testing.T) {
-	c := few()
+	c := smallTable()
 	names := []string{"@all", "@read", "@string", "@slow", "@admin", "@connection", "get", "set", "config", "config|get", "config|help", "select", "select|0", "select|1", "debug|a"}
 	r := rand.New(rand.NewPCG(7, 0))
 	for range 5000 {
@@ -119,7 +119,7 @@ func TestCommandRules(t *testing.T) {
 			t.Fatal(said, err)
 		}
 		for _, call := range []string{"get x", "set x", "mget x", "select 0", "select 1", "select 2", "debug a", "debug b", "config|get x", "config|set x", "config|help", "ping"} {
-			if got, want := judged(c, u, calls(t, call)) == "yes", lastSays(c, said, call); got != want {
+			if got, want := checkCall(c, u, calls(t, call)) == "yes", allowedByLastRule(c, said, call); got != want {
 				t.Fatalf("%s, kept as %s: %s is allowed: %v, want %v", said, u, call, got, want)
 			}
 		}
@@ -138,8 +138,8 @@ func calls(t *testing.T, line string) []word {
 	return words
 }
 
-// lastSays is the slow way: the last rule that names a command decides.
-func lastSays(c *Commands, said []string, call string) bool {
+// allowedByLastRule is the reference model: the last rule that names a command decides.
+func allowedByLastRule(c *Commands, said []string, call string) bool {
 	name, arg, _ := strings.Cut(call, " ")
 	id := c.ids[name]
 	for _, rule := range slices.Backward(said) {
@@ -154,7 +154,7 @@ func lastSays(c *Commands, said []string, call string) bool {
 }
 
 func TestReadFile(t *testing.T) {
-	rules := Rules{Commands: few()}
+	rules := Rules{Commands: smallTable()}
 	users, err := rules.ReadFile("x", "\ufeffuser a on >pw (+get ~x)\r\n\n  user b on \"~x y\"\nuser c nopass")
 	if err != nil || len(users) != 3 || users[0].String() != "a on #30c952fab122c3f9759f02a6d95c3758b246b4fee239957b2d4fee46e26170c4 resetchannels -@all (~x resetchannels -@all +get)" ||
 		users[1].String() != `b on "~x y" resetchannels -@all` {
@@ -171,7 +171,7 @@ func TestReadFile(t *testing.T) {
 }
 
 func TestReadsAll(t *testing.T) {
-	c := few()
+	c := smallTable()
 	for _, q := range []struct {
 		rules, pattern string
 		want           bool
@@ -191,7 +191,7 @@ func TestReadsAll(t *testing.T) {
 }
 
 func TestPasswords(t *testing.T) {
-	rules := Rules{Commands: few()}
+	rules := Rules{Commands: smallTable()}
 	u, err := rules.Set(rules.NewUser("u"), []string{">a", ">b"})
 	if err != nil || u.Admits([]byte("a")) {
 		t.Errorf("a user that is off logs in, %v", err)
@@ -202,7 +202,7 @@ func TestPasswords(t *testing.T) {
 	if u, _ = rules.Set(u, []string{"nopass"}); !u.Admits(nil) || !u.Open() {
 		t.Error("nopass asks for a password")
 	}
-	if d := NewDefault(); d.String() != "default on nopass ~* &* +@all" || few().Rights(d) != nil {
+	if d := NewDefault(); d.String() != "default on nopass ~* &* +@all" || smallTable().Rights(d) != nil {
 		t.Errorf("the default user is %s", d)
 	}
 }
@@ -212,7 +212,7 @@ func FuzzSet(f *testing.F) {
 	f.Add("on ~a +get", "(+set %W~b)")
 	f.Add(`"~a b" &x`, "-@all +select|0")
 	f.Add("+@all -config|get", `("~a b" reset)`)
-	c := few()
+	c := smallTable()
 	f.Fuzz(func(t *testing.T, a, b string) {
 		rules := Rules{Commands: c}
 		u := rules.NewUser("u")
@@ -246,9 +246,9 @@ func FuzzSet(f *testing.F) {
 	})
 }
 
-// BenchmarkJudge is what a GET costs a user with ten patterns, the last of which allows it.
-func BenchmarkJudge(b *testing.B) {
-	c := few()
+// BenchmarkCheck measures the check of a GET for a user with ten patterns, of which the last one matches.
+func BenchmarkCheck(b *testing.B) {
+	c := smallTable()
 	var words []string
 	for i := range 10 {
 		words = append(words, fmt.Sprintf("~app%d:*", i))

@@ -1,13 +1,12 @@
 // Package acl decides what a user may do. It applies the rules of Redis 7 to a given set of commands, and knows nothing of connections, files or time.
 //
-//	commands := acl.NewCommands(list)           what rules can name
+//	commands := acl.NewCommands(list)           the commands that rules can name
 //	user := acl.NewUser("app", false)
 //	err := user.Set(commands, "+@read")         one word of ACL SETUSER
-//	rights := commands.Rights(user)             made once for each change of the user
-//	verdict := rights.Judge(id, args, uses)     asked for each command
+//	rights := commands.Rights(user)             built once for each change of the user
+//	verdict := rights.Judge(id, args, uses)     called for each command
 //
-// A cluster keeps its users in the log, each as the line that User.String returns. Scripts are checked against these lines when they are applied. So the
-// meaning of a line never changes.
+// A group stores its users in the log, each as the line that User.String returns. Scripts are checked against these lines when they are applied, so the meaning of a line must never change.
 package acl
 
 import "strings"
@@ -56,7 +55,7 @@ func (c Category) Names() []string {
 	return names
 }
 
-// CategoryNamed finds a category by its name, in letters of any size; false if there is none.
+// CategoryNamed finds a category by its name, ignoring case. It returns false if there is none.
 func CategoryNamed(name string) (Category, bool) {
 	for i, known := range categoryNames {
 		if strings.EqualFold(name, known) {

@@ -8,27 +8,27 @@ import (
 
 // Command is one command, or subcommand, that rules can name.
 type Command struct {
-	Name       string // in small letters; of a subcommand its own word: "get" of CONFIG GET
+	Name       string // in lower case; for a subcommand only its own word, such as "get" for CONFIG GET
 	Categories Category
 	Sub        []Command
 }
 
-// Commands are all that rules can name. They never change, so any goroutine may use them.
+// Commands is the table of all commands that rules can name. It is immutable, so any goroutine may use it.
 type Commands struct {
-	list []row
+	list []commandEntry
 	ids  map[string]int
 }
 
-// row is a command by its full name. Its subcommands follow it.
+// commandEntry is a command with its full name. Its subcommands follow it in the table.
 //
 //	0 get   1 config (subs: 3)   2 config|get   3 config|set   4 config|rewrite   5 ping
-type row struct {
+type commandEntry struct {
 	name       string
 	categories Category
 	subs       int
 }
 
-// NewCommands takes over a list whose names differ.
+// NewCommands builds the table from a list of commands with distinct names.
 func NewCommands(list []Command) *Commands {
 	c := &Commands{ids: map[string]int{}}
 	for _, command := range list {
@@ -42,10 +42,10 @@ func NewCommands(list []Command) *Commands {
 
 func (c *Commands) add(name string, categories Category, subs int) {
 	c.ids[name] = len(c.list)
-	c.list = append(c.list, row{name, categories, subs})
+	c.list = append(c.list, commandEntry{name, categories, subs})
 }
 
-// ID is the number by which Judge knows a command; name is its full name in small letters, as "config|get".
+// ID returns the number that identifies a command in Judge. name is the full name in lower case, such as "config|get".
 func (c *Commands) ID(name string) (id int, ok bool) {
 	id, ok = c.ids[name]
 	return id, ok
@@ -61,58 +61,59 @@ func (c *Commands) In(category Category) (names []string) {
 	return names
 }
 
-// set is a set of commands, and of commands with a certain first argument.
-type set struct {
-	whole bits
-	first map[first]bool
+// commandSet is a set of commands, and of commands with a specific first argument.
+type commandSet struct {
+	commands  bitset
+	firstArgs map[firstArg]bool
 }
 
-// first is a command with its first argument, as the rule +select|0 has it.
-type first struct {
+// firstArg is a command with its first argument, as in the rule +select|0.
+type firstArg struct {
 	id  int
 	arg string
 }
 
-// bits has one bit for each command.
-type bits []uint64
+// bitset has one bit for each command.
+type bitset []uint64
 
-func (b bits) has(id int) bool { return b[id/64]>>(id%64)&1 != 0 }
-func (b bits) add(id int)      { b[id/64] |= 1 << (id % 64) }
-func (b bits) remove(id int)   { b[id/64] &^= 1 << (id % 64) }
+func (b bitset) has(id int) bool { return b[id/64]>>(id%64)&1 != 0 }
+func (b bitset) add(id int)      { b[id/64] |= 1 << (id % 64) }
+func (b bitset) remove(id int)   { b[id/64] &^= 1 << (id % 64) }
 
-func (s *set) equal(t *set) bool {
-	return slices.Equal(s.whole, t.whole) && maps.Equal(s.first, t.first)
+func (s *commandSet) equal(t *commandSet) bool {
+	return slices.Equal(s.commands, t.commands) && maps.Equal(s.firstArgs, t.firstArgs)
 }
 
-func (c *Commands) none() set { return set{make(bits, (len(c.list)+63)/64), map[first]bool{}} }
+func (c *Commands) emptySet() commandSet {
+	return commandSet{make(bitset, (len(c.list)+63)/64), map[firstArg]bool{}}
+}
 
-// apply does to s what a rule for commands says: "+@all", "-config|set", "+select|0".
-func (c *Commands) apply(s *set, rule string) {
+// apply applies a command rule to s, such as "+@all", "-config|set" or "+select|0".
+func (c *Commands) apply(s *commandSet, rule string) {
 	allow := rule[0] == '+'
-	ids, arg := c.named(rule[1:])
+	ids, arg := c.resolve(rule[1:])
 	if arg != "" {
-		if allow && !s.whole.has(ids[0]) {
-			s.first[first{ids[0], arg}] = true
+		if allow && !s.commands.has(ids[0]) {
+			s.firstArgs[firstArg{ids[0], arg}] = true
 		}
 		return
 	}
 	for _, id := range ids {
 		if allow {
-			s.whole.add(id)
+			s.commands.add(id)
 		} else {
-			s.whole.remove(id)
+			s.commands.remove(id)
 		}
-		for f := range s.first {
+		for f := range s.firstArgs {
 			if f.id == id {
-				delete(s.first, f)
+				delete(s.firstArgs, f)
 			}
 		}
 	}
 }
 
-// named returns the commands that a rule names behind its sign. If arg is not empty, the rule is about calls with this first argument alone. A newer
-// version may have written the rule, so an unknown name stands for no command.
-func (c *Commands) named(name string) (ids []int, arg string) {
+// resolve returns the commands that a rule names after its sign. If arg is not empty, the rule applies only to calls with this first argument. A newer version may have written the rule, so an unknown name matches no command.
+func (c *Commands) resolve(name string) (ids []int, arg string) {
 	if category, ok := strings.CutPrefix(name, "@"); ok {
 		want, _ := CategoryNamed(category)
 		for id := range c.list {

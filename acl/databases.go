@@ -7,10 +7,9 @@ import (
 	"strings"
 )
 
-// As in Valkey 9.1, a selector may be limited to some databases: "db=0,3", "resetdbs" for none, and "alldbs", with which it begins.
+// As in Valkey 9.1, a selector may be limited to some databases: "db=0,3", "resetdbs" for none, and "alldbs", which is the default.
 //
-// Only JudgeIn knows the database of a command. To Judge and ReadsAll, a limited selector allows no command on data. So a caller that reaches keys of any
-// database, such as those of a lease, is refused without asking for that.
+// Only JudgeIn knows the database of a command. For Judge and ReadsAll, a limited selector allows no command on data. So a caller that accesses keys of any database, such as those of a lease, is refused without an extra check.
 
 // ErrDatabase is the error of a rule "db=" with an impossible number. The text is Valkey's.
 var ErrDatabase = errors.New("The provided database ID is out of range")
@@ -53,25 +52,25 @@ func (u *User) LimitsDatabases() bool {
 	return slices.ContainsFunc(u.Selectors, func(s Selector) bool { return s.Databases != nil })
 }
 
-// inDatabases is a selector with all its commands, and the databases in which it has them. Nil is all.
-type inDatabases struct {
-	compiled
+// limitedSelector is a selector with all its commands, and the databases in which it allows them. Nil means all databases.
+type limitedSelector struct {
+	compiledSelector
 	databases []uint32
 }
 
-// limit keeps the selectors of a user for JudgeIn, and takes the commands on data from those that Judge sees.
-func (c *Commands) limit(r *Rights, u *User) {
+// limitToDatabases saves the user's selectors for JudgeIn, and removes the data commands from the selectors that Judge sees.
+func (c *Commands) limitToDatabases(r *Rights, u *User) {
 	r.commands = c
 	for i := range r.selectors {
 		s, databases := &r.selectors[i], u.Selectors[i].Databases
-		r.limited = append(r.limited, inDatabases{*s, databases})
+		r.limited = append(r.limited, limitedSelector{*s, databases})
 		if databases == nil {
 			continue
 		}
 		rules := u.Selectors[i]
 		rules.Commands = slices.Clone(rules.Commands)
 		for j := range c.list {
-			if c.list[j].onData() || c.list[j].onAll() {
+			if c.list[j].usesSelectedDB() || c.list[j].usesAllDBs() {
 				rules.Commands = append(rules.Commands, "-"+c.list[j].name)
 			}
 		}
@@ -79,11 +78,11 @@ func (c *Commands) limit(r *Rights, u *User) {
 	}
 }
 
-// onData reports whether a command uses the selected database, even without a key.
-func (c *row) onData() bool { return c.categories&(Keyspace|Read|Write) != 0 }
+// usesSelectedDB reports whether a command uses the selected database, even without a key.
+func (c *commandEntry) usesSelectedDB() bool { return c.categories&(Keyspace|Read|Write) != 0 }
 
-// onAll reports whether a command changes or shows keys of other databases than the selected one.
-func (c *row) onAll() bool {
+// usesAllDBs reports whether a command changes or shows keys of other databases than the selected one.
+func (c *commandEntry) usesAllDBs() bool {
 	switch name, _, _ := strings.Cut(c.name, "|"); name {
 	case "flushall", "compact", "sync", "psync", "backup", "monitor":
 		return true
@@ -99,10 +98,10 @@ func (r *Rights) JudgeIn(db uint32, id int, args [][]byte, uses []Use) Verdict {
 	worst := Verdict{Missing: DatabasePermission}
 	for i := range r.limited {
 		s := &r.limited[i]
-		if !s.reaches(db, &r.commands.list[id], args, uses) {
+		if !s.allowsDatabases(db, &r.commands.list[id], args, uses) {
 			continue
 		}
-		v := s.judge(id, args, uses)
+		v := s.check(id, args, uses)
 		if v.Missing == Nothing {
 			return v
 		}
@@ -113,12 +112,12 @@ func (r *Rights) JudgeIn(db uint32, id int, args [][]byte, uses []Use) Verdict {
 	return worst
 }
 
-// reaches reports whether the selector has all databases that a command uses.
-func (s *inDatabases) reaches(db uint32, command *row, args [][]byte, uses []Use) bool {
+// allowsDatabases reports whether the selector allows all databases that a command uses.
+func (s *limitedSelector) allowsDatabases(db uint32, command *commandEntry, args [][]byte, uses []Use) bool {
 	if s.databases == nil {
 		return true
 	}
-	named := func(i int) bool { // an argument that is no number is the command's own error
+	named := func(i int) bool { // the command itself rejects an argument that is not a number
 		if i >= len(args) {
 			return true
 		}
@@ -141,5 +140,5 @@ func (s *inDatabases) reaches(db uint32, command *row, args [][]byte, uses []Use
 		}
 	}
 	hasKeys := slices.ContainsFunc(uses, func(u Use) bool { return u.For&(Channel|Pattern) == 0 })
-	return !command.onAll() && (selected || !hasKeys && !command.onData())
+	return !command.usesAllDBs() && (selected || !hasKeys && !command.usesSelectedDB())
 }

@@ -17,8 +17,7 @@ type word struct{ text, raw string }
 
 var errQuotes = errors.New("unbalanced quotes")
 
-// split takes a line apart. Quotes count at the beginning of a word, and behind the parenthesis that begins a selector. Elsewhere they are letters
-// like others.
+// split splits a line into words. Quotes are special at the beginning of a word, and after the parenthesis that opens a selector. Elsewhere they are ordinary characters.
 func split(line string) (words []word, err error) {
 	const spaces = " \t\r\n"
 	for {
@@ -47,7 +46,7 @@ func split(line string) (words []word, err error) {
 	}
 }
 
-// quoted returns the quoted text at the beginning of a line, and the length that it has there; 0 if the quotes do not end.
+// quoted returns the quoted text at the beginning of a line, and its length in the line. The length is 0 if the closing quote is missing.
 func quoted(line string) (text string, length int) {
 	var b strings.Builder
 	for i := 1; i < len(line); i++ {
@@ -99,11 +98,10 @@ func rulesOf(words []word) (rules []string) {
 	return rules
 }
 
-// ReadFile reads the users of an ACL file, whose lines begin with the word "user". The error lists all wrong lines in Redis' words, with path as the name of the
-// file.
+// ReadFile reads the users of an ACL file, whose lines begin with the word "user". The error lists all invalid lines with Redis' texts, and uses path as the file name.
 func (r Rules) ReadFile(path, text string) ([]*User, error) {
 	var users []*User
-	var faults strings.Builder
+	var problems strings.Builder
 	seen := map[string]bool{}
 	number := 0
 	for line := range strings.SplitSeq(strings.TrimPrefix(text, "\ufeff"), "\n") {
@@ -111,13 +109,13 @@ func (r Rules) ReadFile(path, text string) ([]*User, error) {
 		if line = strings.Trim(line, " \t\r\n"); line == "" {
 			continue
 		}
-		name, rules, fault := r.userLine(line)
+		name, rules, lineErr := r.parseUserLine(line)
 		switch {
-		case fault != nil:
-			fmt.Fprintf(&faults, "%s:%d%s. ", path, number, fault)
+		case lineErr != nil:
+			fmt.Fprintf(&problems, "%s:%d%s. ", path, number, lineErr)
 			continue
 		case seen[name]:
-			fmt.Fprintf(&faults, "WARNING: Duplicate user '%s' found on line %d. ", name, number)
+			fmt.Fprintf(&problems, "WARNING: Duplicate user '%s' found on line %d. ", name, number)
 			continue
 		}
 		seen[name] = true
@@ -132,18 +130,18 @@ func (r Rules) ReadFile(path, text string) ([]*User, error) {
 			if errors.Is(err, ErrUnknown) {
 				err = fmt.Errorf("Error in applying operation '%s': %w", rule, err)
 			}
-			fmt.Fprintf(&faults, "%s:%d: %s. ", path, number, err)
+			fmt.Fprintf(&problems, "%s:%d: %s. ", path, number, err)
 		}
 		users = append(users, u)
 	}
-	if faults.Len() > 0 {
-		return nil, errors.New(faults.String() + "WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
+	if problems.Len() > 0 {
+		return nil, errors.New(problems.String() + "WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
 	}
 	return users, nil
 }
 
-// userLine takes a line of a file apart. In the error of ReadFile, fault follows the number of the line.
-func (r Rules) userLine(line string) (name string, rules []string, fault error) {
+// parseUserLine parses a line of an ACL file. ReadFile prints lineErr directly after the line number.
+func (r Rules) parseUserLine(line string) (name string, rules []string, lineErr error) {
 	words, err := split(line)
 	if err != nil {
 		return "", nil, fmt.Errorf(": %w", err)

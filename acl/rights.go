@@ -10,58 +10,57 @@ import (
 
 // Rights hold what a user may do, in a form that is quick to check. They never change, so any goroutine may use them. The zero value allows nothing.
 type Rights struct {
-	selectors []compiled
-	limited   []inDatabases // nil unless the user is limited to some databases: see databases.go
-	commands  *Commands     // set with limited
+	selectors []compiledSelector
+	limited   []limitedSelector // nil unless the user is limited to some databases: see databases.go
+	commands  *Commands         // set with limited
 }
 
-// compiled is a selector in this form.
-type compiled struct {
-	whole       bits
-	first       map[int][]string // by command, in small letters; nil where there are none
+// compiledSelector is a selector in the form that Rights uses.
+type compiledSelector struct {
+	commands    bitset
+	firstArgs   map[int][]string // by command, in lower case; nil if there are none
 	keys        []matcher
 	channels    []matcher
 	allKeys     bool
 	allChannels bool
 }
 
-// matcher is a pattern whose literal beginning is compared first. Most patterns are a name, or the beginning of names, and most do not match. Comparing the
-// first eight bytes tells that.
+// matcher is a pattern whose literal prefix is compared first. Most patterns are a name or a prefix, and most do not match, which a comparison of the first eight bytes detects.
 type matcher struct {
 	head    uint64 // the first eight bytes of prefix
 	mask    uint64 // the bits of head that prefix fills
 	access  Access
-	rest    rest
-	prefix  string // the beginning of all names that match
+	suffix  suffixKind
+	prefix  string // the common prefix of all names that match
 	pattern []byte
 }
 
-// rest says what may stand behind the prefix.
-type rest uint8
+// suffixKind says what may follow the prefix.
+type suffixKind uint8
 
 const (
-	nothing  rest = iota + 1 // the prefix is the only match
-	anything                 // the pattern is the prefix and a star
-	searched                 // the whole pattern has to be tried
+	suffixNone suffixKind = iota + 1 // the prefix is the only match
+	suffixAny                        // the pattern is the prefix and a star
+	suffixGlob                       // the whole pattern has to be matched
 )
 
 func newMatcher(pattern string, access Access) matcher {
 	text := []byte(pattern)
 	prefix, exact := glob.LiteralPrefix(text)
-	m := matcher{prefix: string(prefix), rest: searched, pattern: text, access: access, head: head(prefix)}
+	m := matcher{prefix: string(prefix), suffix: suffixGlob, pattern: text, access: access, head: head(prefix)}
 	for i := range min(len(prefix), 8) {
 		m.mask |= 0xff << (8 * i)
 	}
 	switch {
 	case exact:
-		m.rest = nothing
+		m.suffix = suffixNone
 	case pattern == m.prefix+"*":
-		m.rest = anything
+		m.suffix = suffixAny
 	}
 	return m
 }
 
-// head is the first eight bytes of a name, with zeros behind a shorter one.
+// head returns the first eight bytes of a name, padded with zeros.
 func head(name []byte) (first uint64) {
 	if len(name) >= 8 {
 		return binary.LittleEndian.Uint64(name)
@@ -76,7 +75,7 @@ func (m *matcher) matches(name []byte) bool {
 	if len(name) < len(m.prefix) || string(name[:len(m.prefix)]) != m.prefix {
 		return false
 	}
-	return m.rest == anything || m.rest == nothing && len(name) == len(m.prefix) || m.rest == searched && glob.Match(m.pattern, name)
+	return m.suffix == suffixAny || m.suffix == suffixNone && len(name) == len(m.prefix) || m.suffix == suffixGlob && glob.Match(m.pattern, name)
 }
 
 // Rights returns what the user may do with these commands. Nil means everything.
@@ -90,19 +89,19 @@ func (c *Commands) Rights(u *User) *Rights {
 		r.selectors = append(r.selectors, c.compile(s))
 	}
 	if u.LimitsDatabases() {
-		c.limit(r, u)
+		c.limitToDatabases(r, u)
 	}
 	return r
 }
 
-func (c *Commands) compile(s *Selector) compiled {
+func (c *Commands) compile(s *Selector) compiledSelector {
 	allowed := c.allowed(s)
-	out := compiled{whole: allowed.whole, allKeys: s.allKeys(), allChannels: s.allChannels()}
-	for f := range allowed.first {
-		if out.first == nil {
-			out.first = map[int][]string{}
+	out := compiledSelector{commands: allowed.commands, allKeys: s.allKeys(), allChannels: s.allChannels()}
+	for f := range allowed.firstArgs {
+		if out.firstArgs == nil {
+			out.firstArgs = map[int][]string{}
 		}
-		out.first[f.id] = append(out.first[f.id], f.arg) // their order does not matter
+		out.firstArgs[f.id] = append(out.firstArgs[f.id], f.arg) // their order does not matter
 	}
 	for _, k := range s.Keys {
 		out.keys = append(out.keys, newMatcher(k.Pattern, k.Access))
@@ -114,8 +113,8 @@ func (c *Commands) compile(s *Selector) compiled {
 }
 
 // allowed returns the commands that the selector's rules allow.
-func (c *Commands) allowed(s *Selector) set {
-	allowed := c.none()
+func (c *Commands) allowed(s *Selector) commandSet {
+	allowed := c.emptySet()
 	for _, rule := range s.Commands {
 		c.apply(&allowed, rule)
 	}
@@ -141,18 +140,18 @@ type Missing uint8
 const (
 	Nothing            Missing = iota // the command is allowed
 	CommandPermission                 // the user may not run the command at all
-	KeyPermission                     // it may, but not with this key
-	ChannelPermission                 // it may, but not with this channel
-	EveryKeyPermission                // it may, but not with this option, since it may not read all keys
+	KeyPermission                     // the user may run it, but not with this key
+	ChannelPermission                 // the user may run it, but not with this channel
+	EveryKeyPermission                // the user may run it, but this option needs the right to read all keys
 
 	DatabasePermission // no selector has the databases that the command uses
 )
 
-// Judge tells whether the user may run a command. Args are the whole command, and uses the arguments that are keys and channels.
+// Judge checks whether the user may run a command. args is the whole command, and uses lists the arguments that are keys and channels.
 func (r *Rights) Judge(id int, args [][]byte, uses []Use) Verdict {
 	worst := Verdict{Missing: CommandPermission}
 	for i := range r.selectors {
-		v := r.selectors[i].judge(id, args, uses)
+		v := r.selectors[i].check(id, args, uses)
 		if v.Missing == Nothing {
 			return v
 		}
@@ -163,8 +162,8 @@ func (r *Rights) Judge(id int, args [][]byte, uses []Use) Verdict {
 	return worst
 }
 
-func (s *compiled) judge(id int, args [][]byte, uses []Use) Verdict {
-	if !s.whole.has(id) && !s.allowsFirst(id, args) {
+func (s *compiledSelector) check(id int, args [][]byte, uses []Use) Verdict {
+	if !s.commands.has(id) && !s.allowsFirst(id, args) {
 		return Verdict{Missing: CommandPermission}
 	}
 	if !s.allKeys {
@@ -189,11 +188,11 @@ func (s *compiled) judge(id int, args [][]byte, uses []Use) Verdict {
 	return Verdict{}
 }
 
-func (s *compiled) allowsFirst(id int, args [][]byte) bool {
-	if s.first == nil || len(args) < 2 {
+func (s *compiledSelector) allowsFirst(id int, args [][]byte) bool {
+	if s.firstArgs == nil || len(args) < 2 {
 		return false
 	}
-	for _, arg := range s.first[id] {
+	for _, arg := range s.firstArgs[id] {
 		if strings.EqualFold(arg, string(args[1])) {
 			return true
 		}
@@ -201,7 +200,7 @@ func (s *compiled) allowsFirst(id int, args [][]byte) bool {
 	return false
 }
 
-func (s *compiled) allowsKey(key []byte, access Access) bool {
+func (s *compiledSelector) allowsKey(key []byte, access Access) bool {
 	first := head(key)
 	for i := range s.keys {
 		if m := &s.keys[i]; first&m.mask == m.head && m.access&access == access && m.matches(key) {
@@ -212,7 +211,7 @@ func (s *compiled) allowsKey(key []byte, access Access) bool {
 }
 
 // allowsChannel reports whether messages of a channel may be sent or received. A pattern must be equal to one of the allowed patterns.
-func (s *compiled) allowsChannel(name []byte, isPattern bool) bool {
+func (s *compiledSelector) allowsChannel(name []byte, isPattern bool) bool {
 	if s.allChannels {
 		return true
 	}
@@ -225,7 +224,7 @@ func (s *compiled) allowsChannel(name []byte, isPattern bool) bool {
 	return false
 }
 
-// Hears reports whether the user may listen to a channel, or to all channels that match a pattern, with any command.
+// Hears reports whether the user may subscribe to a channel, or to all channels that match a pattern, with any command.
 func (r *Rights) Hears(name []byte, isPattern bool) bool {
 	for i := range r.selectors {
 		if r.selectors[i].allowsChannel(name, isPattern) {
@@ -235,19 +234,18 @@ func (r *Rights) Hears(name []byte, isPattern bool) bool {
 	return false
 }
 
-// ReadsAll reports whether the user may read every key that matches a pattern, with a command that the user may run. True is certain. False may be
-// wrong, since an allowed pattern such as "a*b" is not compared by its meaning: it must be equal to the pattern.
+// ReadsAll reports whether the user may run the command and read every key that matches a pattern. There are no false positives. False negatives are possible, because an allowed pattern such as "a*b" is compared literally with the given one.
 func (r *Rights) ReadsAll(id int, args [][]byte, pattern []byte) bool {
 	for i := range r.selectors {
 		s := &r.selectors[i]
-		if (s.whole.has(id) || s.allowsFirst(id, args)) && s.readsAll(pattern) {
+		if (s.commands.has(id) || s.allowsFirst(id, args)) && s.readsAll(pattern) {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *compiled) readsAll(pattern []byte) bool {
+func (s *compiledSelector) readsAll(pattern []byte) bool {
 	if s.allKeys {
 		return true
 	}
@@ -257,7 +255,7 @@ func (s *compiled) readsAll(pattern []byte) bool {
 		if m.access&ReadKey == 0 {
 			continue
 		}
-		if bytes.Equal(pattern, m.pattern) || exact && m.matches(prefix) || m.rest == anything && strings.HasPrefix(string(prefix), m.prefix) {
+		if bytes.Equal(pattern, m.pattern) || exact && m.matches(prefix) || m.suffix == suffixAny && strings.HasPrefix(string(prefix), m.prefix) {
 			return true
 		}
 	}

@@ -34,14 +34,14 @@ func (e *RuleError) Unwrap() error { return e.Err }
 // Rules apply the words of ACL SETUSER to users.
 type Rules struct {
 	Commands *Commands
-	Channels bool // acl-pubsub-default: users, selectors and reset begin with all channels
+	Channels bool // acl-pubsub-default: new users, new selectors and "reset" allow all channels
 
 	// KeepRedundant keeps rules about commands that have no effect, so that ACL GETUSER shows what
 	// was given, as in Redis 7.4.
 	KeepRedundant bool
 }
 
-// NewUser is a user that is off and may do nothing.
+// NewUser returns a user that is disabled and has no permissions.
 func (r Rules) NewUser(name string) *User {
 	return &User{Name: name, Selectors: []Selector{newSelector(r.Channels)}}
 }
@@ -61,7 +61,7 @@ func (r Rules) Set(u *User, words []string) (*User, error) {
 	return u, nil
 }
 
-// joinSelectors puts selectors together again that were cut at their spaces: "(+get" "~a)" becomes "(+get ~a)".
+// joinSelectors rejoins selectors that were split at their spaces: "(+get" "~a)" becomes "(+get ~a)".
 func joinSelectors(words []string) ([]string, error) {
 	var whole []string
 	for i := 0; i < len(words); i++ {
@@ -271,13 +271,13 @@ func (s *Selector) setCommand(c *Commands, word string, keepRedundant bool) erro
 	}
 	target := c.allowed(s)
 	c.apply(&target, word)
-	kept := s.Commands[:1:1]
+	remaining := s.Commands[:1:1]
 	for _, old := range s.Commands[1:] {
-		if !c.outdoes(word, old) {
-			kept = append(kept, old)
+		if !c.supersedes(word, old) {
+			remaining = append(remaining, old)
 		}
 	}
-	s.Commands = kept
+	s.Commands = remaining
 	if now := c.allowed(s); !now.equal(&target) {
 		s.Commands = append(s.Commands, word)
 	}
@@ -316,10 +316,10 @@ func (c *Commands) check(rule string) error {
 	return nil
 }
 
-// outdoes reports whether a newer rule makes an older one redundant.
-func (c *Commands) outdoes(newer, older string) bool {
-	all, arg := c.named(newer[1:])
-	old, _ := c.named(older[1:])
+// supersedes reports whether a newer rule makes an older one redundant.
+func (c *Commands) supersedes(newer, older string) bool {
+	all, arg := c.resolve(newer[1:])
+	old, _ := c.resolve(older[1:])
 	for _, id := range old {
 		if _, found := slices.BinarySearch(all, id); !found {
 			return false

@@ -2,22 +2,22 @@ package acl
 
 import "strings"
 
-// allowsUse reports whether the key that an argument names may be used, or every key of the span that it begins.
-func (s *compiled) allowsUse(args [][]byte, u Use) bool {
+// allowsUse reports whether the user may use the key that an argument names, or every key of the range that starts at it.
+func (s *compiledSelector) allowsUse(args [][]byte, u Use) bool {
 	if u.For&Span == 0 {
 		return s.allowsKey(args[u.At], u.For)
 	}
 	access := u.For &^ Span
 	for i := range s.keys {
-		if m := &s.keys[i]; m.access&access == access && m.rest == anything && allBegin(m.prefix, string(args[u.At]), string(args[u.At+1])) {
+		if m := &s.keys[i]; m.access&access == access && m.suffix == suffixAny && rangeHasPrefix(m.prefix, string(args[u.At]), string(args[u.At+1])) {
 			return true
 		}
 	}
 	return false
 }
 
-// allBegin reports whether all keys that are at least from and below to begin with a prefix. An empty to is no limit.
-func allBegin(prefix, from, to string) bool {
+// rangeHasPrefix reports whether all keys in the range [from, to) have the prefix. An empty to means no upper bound.
+func rangeHasPrefix(prefix, from, to string) bool {
 	if !strings.HasPrefix(from, prefix) {
 		return false
 	}

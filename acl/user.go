@@ -8,25 +8,25 @@ import (
 	"strings"
 )
 
-// Default is the name of the user that clients are before they authenticate as another one.
+// Default is the name of the user that a client has until it authenticates as another one.
 const Default = "default"
 
 // User is one user: its name, its passwords and what it may do. A User never changes. Rules.NewUser makes one, and Rules.Set returns a changed copy.
 type User struct {
 	Name      string
-	On        bool       // it may log in
-	NoPass    bool       // any password will do
+	On        bool       // the user may log in
+	NoPass    bool       // any password is accepted
 	Payload   string     // sanitize-payload or skip-sanitize-payload, if either was set. Neither has an effect
-	Passwords []string   // their SHA-256 in hexadecimal letters, oldest first
+	Passwords []string   // SHA-256 hashes in hexadecimal, oldest first
 	Selectors []Selector // the first holds the user's own rules. A command is allowed if one of them allows all of it
 }
 
-// NewDefault is the default user of a server that says nothing about users: it needs no password and may do everything.
+// NewDefault returns the default user of a server without ACL configuration. It needs no password and may do everything.
 func NewDefault() *User {
 	return &User{Name: Default, On: true, NoPass: true, Selectors: []Selector{{Commands: []string{"+@all"}, Keys: []KeyPattern{{"*", ReadKey | WriteKey}}, Channels: []string{"*"}}}}
 }
 
-// ValidName reports whether a user may have a name. The server uses names that begin with a space for its own notes.
+// ValidName reports whether a name is valid for a user. The server reserves names that begin with a space for internal records.
 func ValidName(name string) bool { return !strings.ContainsAny(name, " \t\n\v\f\r\x00") }
 
 // clone returns a copy that shares no list with u.
@@ -48,7 +48,7 @@ func HashPassword(password []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Admits tells whether the user may log in with a password.
+// Admits reports whether the user may log in with a password.
 func (u *User) Admits(password []byte) bool {
 	if !u.On {
 		return false
@@ -63,7 +63,7 @@ func (u *User) Admits(password []byte) bool {
 	return found == 1
 }
 
-// Open reports whether clients may be this user without a password.
+// Open reports whether clients may act as this user without a password.
 func (u *User) Open() bool { return u.On && u.NoPass }
 
 // Flags are the user's switches, as ACL GETUSER lists them.
@@ -81,7 +81,7 @@ func (u *User) Flags() []string {
 	return flags
 }
 
-// String returns the line of a user, as ACL LIST shows it behind the word "user". ParseUser reads it.
+// String returns the line of a user, as ACL LIST shows it after the word "user". ParseUser reads it.
 func (u *User) String() string {
 	words := u.Words()
 	for i, word := range words {
@@ -119,7 +119,7 @@ const (
 	Channel                     // messages are sent to this channel or received from it
 	Pattern                     // messages are received from all channels that match the argument
 	EveryKey                    // any key may be read, whatever the argument names: SORT with BY or GET
-	Span                        // with ReadKey or WriteKey: all keys from this argument up to the next one, which is no limit if it is empty
+	Span                        // with ReadKey or WriteKey: all keys from this argument up to the next one; an empty one means no upper bound
 
 	notKey = Channel | Pattern | EveryKey
 )

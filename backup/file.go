@@ -1,5 +1,4 @@
-// Package backup copies the data of a cluster to a file, and makes a new cluster from such a copy. It also makes a new cluster from the directory of
-// a single node, for when the others are lost.
+// Package backup copies the data of a group to a file, and creates a new group from such a file. It also creates a new group from the directory of a single node, for when the other nodes are lost.
 package backup
 
 import (
@@ -34,33 +33,33 @@ import (
 const (
 	fileFormat = 1
 	headerMax  = 4 << 10
-	sumBytes   = 8 // of the checksum behind the state
+	sumBytes   = 8 // size of the checksum after the state
 )
 
-// ErrFile: the file is not a whole backup.
+// ErrFile means that the file is not a complete backup.
 var ErrFile = errors.New("not a whole backup")
 
 // Header is the description at the start of a backup.
 type Header struct {
-	Cluster, Node uint64 // where it was taken
-	Revision      uint64 // the newest revision in it
-	Compacted     uint64 // the oldest that can be read
-	Applied       uint64 // last entry of the old cluster's log that is in it
+	Cluster, Node uint64 // the group and the node from which it was taken
+	Revision      uint64 // the newest revision in the backup
+	Compacted     uint64 // the oldest revision that can be read
+	Applied       uint64 // the last entry of the old group's log that the backup includes
 	LogTime       int64  // milliseconds since 1970
 	Content       uint64 // hash of everything visible at Revision
 }
 
-func (h *Header) facts() []byte {
+func (h *Header) fields() []byte {
 	return fmt.Appendf(nil, "redoubt-backup %d\ncluster %016x\nnode %016x\nrevision %d\ncompacted %d\napplied %d\nlogtime %d\ncontent %016x\n",
 		fileFormat, h.Cluster, h.Node, h.Revision, h.Compacted, h.Applied, h.LogTime, h.Content)
 }
 
 func (h *Header) text() []byte {
-	facts := h.facts()
-	return fmt.Appendf(facts, "sum %016x\n\n", xxhash.Sum64(facts))
+	fields := h.fields()
+	return fmt.Appendf(fields, "sum %016x\n\n", xxhash.Sum64(fields))
 }
 
-// readHeader reads up to the state.
+// readHeader reads the header, and leaves the reader at the start of the state.
 func readHeader(in *bufio.Reader) (h Header, err error) {
 	var text strings.Builder
 	for !strings.HasSuffix(text.String(), "\n\n") {
@@ -87,15 +86,15 @@ func readHeader(in *bufio.Reader) (h Header, err error) {
 	return h, nil
 }
 
-// checker is given a state piece by piece. At the end it checks whether the state was complete: its last eight bytes are the hash of the rest.
-type checker struct {
+// checksumVerifier receives a state piece by piece. At the end it checks that the state is complete: its last eight bytes must be the hash of the rest.
+type checksumVerifier struct {
 	sum  hash.Hash64
 	tail []byte
 }
 
-func newChecker() *checker { return &checker{sum: xxhash.New()} }
+func newChecksumVerifier() *checksumVerifier { return &checksumVerifier{sum: xxhash.New()} }
 
-func (c *checker) Write(p []byte) (int, error) {
+func (c *checksumVerifier) Write(p []byte) (int, error) {
 	c.tail = append(c.tail, p...)
 	if n := len(c.tail) - sumBytes; n > 0 {
 		c.sum.Write(c.tail[:n])
@@ -104,7 +103,7 @@ func (c *checker) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (c *checker) check() error {
+func (c *checksumVerifier) check() error {
 	if len(c.tail) < sumBytes || binary.BigEndian.Uint64(c.tail) != c.sum.Sum64() {
 		return fmt.Errorf("%w: the checksum of the state is wrong", ErrFile)
 	}
@@ -123,7 +122,7 @@ func Check(file string) (Header, error) {
 	if err != nil {
 		return Header{}, fmt.Errorf("%s: %w", file, err)
 	}
-	c := newChecker()
+	c := newChecksumVerifier()
 	if _, err = io.Copy(c, in); err == nil {
 		err = c.check()
 	}
@@ -139,7 +138,7 @@ type source interface {
 	writeTo(w io.Writer) error
 }
 
-// write writes a backup to a file, durably, and reads it again. Without a name it writes to w.
+// write writes a backup to a file, durably, and verifies it by reading it back. If file is empty, it writes to w.
 func (t Tool) write(from source, file string, w io.Writer) error {
 	if file == "" {
 		return t.writeChecked(from, w)
@@ -157,7 +156,7 @@ func createFile(name string) (output, error) {
 	return os.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 }
 
-// writeFile gives the backup its name when it is on the disk and was read again.
+// writeFile writes the backup under a temporary name, and renames it once it is synced and verified.
 func (t Tool) writeFile(from source, file string, create func(name string) (output, error)) error {
 	if _, err := os.Stat(file); err == nil {
 		return fmt.Errorf("%s is there already", file)
@@ -177,7 +176,7 @@ func (t Tool) writeFile(from source, file string, create func(name string) (outp
 	}
 	err = errors.Join(err, f.Close())
 	if err == nil {
-		t.tell("checking the file", 0, 0)
+		t.reportProgress("checking the file", 0, 0)
 		_, err = Check(partial)
 	}
 	if err != nil {
@@ -190,8 +189,8 @@ func (t Tool) writeFile(from source, file string, create func(name string) (outp
 }
 
 func (t Tool) writeChecked(from source, w io.Writer) error {
-	w = &counted{t: t, step: "writing the backup", w: w}
-	h, c := from.header(), newChecker()
+	w = &progressCounter{t: t, step: "writing the backup", w: w}
+	h, c := from.header(), newChecksumVerifier()
 	if _, err := w.Write(h.text()); err != nil {
 		return err
 	}

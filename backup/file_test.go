@@ -12,7 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// text is a state of this text and its checksum.
+// text is a state that consists of this text and its checksum.
 type text string
 
 func (s text) header() Header { return Header{Cluster: 1, Node: 2, Revision: 3} }
@@ -51,7 +51,7 @@ func TestCheckReadsTheState(t *testing.T) {
 type disk struct {
 	*os.File
 	unsynced int
-	damage   bool // what is read is not what was written
+	damage   bool // reads return other bytes than were written
 }
 
 func (d *disk) Write(b []byte) (int, error) {
@@ -67,7 +67,7 @@ func (d *disk) Sync() error {
 	return d.File.Sync()
 }
 
-// TestWriteIsDurable: a backup has its name only when all of it is on the disk, and was read again as it was written.
+// TestWriteIsDurable checks that a backup gets its final name only after it was synced and verified.
 func TestWriteIsDurable(t *testing.T) {
 	for _, damage := range []bool{false, true} {
 		dir := t.TempDir()

@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
-func TestToolsLeaveWhatIsThere(t *testing.T) {
+func TestToolsPreserveExistingFiles(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "monday.backup")
 	if err := errors.Join(os.WriteFile(file, new(Header).text(), 0o600), os.WriteFile(filepath.Join(dir, datadir.Unfinished), []byte("restore\n"), 0o600)); err != nil {

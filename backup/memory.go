@@ -10,14 +10,12 @@ import (
 )
 
 const (
-	valuesShare = 2         // the part of the free memory that values may take
-	valuesLeast = 256 << 20 // if the system does not say how much memory is free
-	cacheLeast  = 32 << 20  // least size of the store's cache for blocks; it gets half of what values may take if that is more
+	valuesMemoryDivisor = 2         // values may take the free memory divided by this
+	valuesMemoryDefault = 256 << 20 // used if the system does not report the free memory
+	cacheBytesMin       = 32 << 20  // minimum size of the store's block cache; it gets half of the memory for values if that is more
 )
 
-// valuesMemory returns how many bytes of values a tool may hold in memory. A tool reads each value once, in the order of the hashes of the names. On disk
-// the values lie in the order in which they were written, in rows of 64, and a row is read as a whole. If the values are loaded first, each row is read
-// only once. Long values stay on disk, and the store's cache holds their blocks.
+// valuesMemory returns how many bytes of values a tool may hold in memory. A tool reads each value once, in the order of the key hashes. On disk the values are stored in the order in which they were written, in rows of 64, and a row is read as a whole. Loading the values first ensures that each row is read only once. Long values stay on disk, and the store's cache holds their blocks.
 func valuesMemory() int64 {
 	free := int64(math.MaxInt64)
 	if text, err := os.ReadFile("/proc/meminfo"); err == nil {
@@ -32,7 +30,7 @@ func valuesMemory() int64 {
 		free = min(free, limit)
 	}
 	if free == math.MaxInt64 {
-		return valuesLeast
+		return valuesMemoryDefault
 	}
-	return max(1, free/valuesShare)
+	return max(1, free/valuesMemoryDivisor)
 }

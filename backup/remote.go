@@ -9,10 +9,10 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-// Limits of talking to a node.
+// Timeouts for requests to a node.
 const (
 	dialMax  = 10 * time.Second
-	startMax = 30 * time.Minute // the node reads all of its content before the first byte
+	startMax = 30 * time.Minute // the node hashes all of its data before it sends the first byte
 )
 
 // Remote is a running node.
@@ -38,27 +38,27 @@ func (t Tool) Take(from Remote, revision uint64, file string, w io.Writer) (Head
 	if err != nil {
 		return Header{}, err
 	}
-	remote, err := begun(c, r)
+	remote, err := parseStartReply(c, r)
 	if err != nil {
 		return Header{}, err
 	}
 	err = t.write(remote, file, w)
 	if err != nil {
-		_, _ = c.Do(dialMax, "BACKUP", "STOP", remote.id) // otherwise the node stops it after a while
+		_, _ = c.Do(dialMax, "BACKUP", "STOP", remote.id) // otherwise the node stops it after a timeout
 	}
 	return remote.h, err
 }
 
-// running is a backup that a node has begun.
-type running struct {
+// remoteBackup is a backup in progress on a node.
+type remoteBackup struct {
 	c  *client.Conn
 	id string
 	h  Header
 }
 
-// begun reads the answer to BACKUP START, names and values in turn. It skips names of later versions.
-func begun(c *client.Conn, r client.Reply) (*running, error) {
-	b := &running{c: c}
+// parseStartReply parses the reply to BACKUP START, a list of alternating names and values. It ignores names that later versions add.
+func parseStartReply(c *client.Conn, r client.Reply) (*remoteBackup, error) {
+	b := &remoteBackup{c: c}
 	var bad error
 	for i := 0; i+1 < len(r.List); i += 2 {
 		value := r.List[i+1].Text
@@ -92,9 +92,9 @@ func begun(c *client.Conn, r client.Reply) (*running, error) {
 	return b, nil
 }
 
-func (b *running) header() Header { return b.h }
+func (b *remoteBackup) header() Header { return b.h }
 
-func (b *running) writeTo(w io.Writer) error {
+func (b *remoteBackup) writeTo(w io.Writer) error {
 	for {
 		r, err := b.c.Do(startMax, "BACKUP", "READ", b.id)
 		if err != nil || r.Null {

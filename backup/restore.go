@@ -12,8 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Restore makes a data directory from a backup. The directory must be empty or missing. It becomes that of a new cluster of one, which shows the same
-// data at the backup's revision, or bump later. An incomplete backup is refused, and leaves nothing behind.
+// Restore creates a data directory from a backup. The directory must be empty or missing. It becomes the directory of a new single-node group, which has the same data at the backup's revision plus bump. An incomplete backup is refused, and leaves no files.
 func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -24,7 +23,7 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	if err != nil {
 		return h, err
 	}
-	in := bufio.NewReaderSize(&counted{t: t, step: "reading the backup", total: info.Size(), r: f}, 1<<20)
+	in := bufio.NewReaderSize(&progressCounter{t: t, step: "reading the backup", total: info.Size(), r: f}, 1<<20)
 	if h, err = readHeader(in); err != nil {
 		return h, fmt.Errorf("%s: %w", file, err)
 	}
@@ -41,23 +40,23 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	if !empty {
 		return h, fmt.Errorf("%s is not empty; name a new directory", dir)
 	}
-	undo := func(dir string) error { return errors.Join(unmake(dir), removeUpTo(dir, made)) }
-	err = datadir.WriteWhole(filepath.Join(dir, datadir.Unfinished), []byte("restore\n"))
+	undo := func(dir string) error { return errors.Join(removeRestored(dir), removeUpTo(dir, made)) }
+	err = datadir.WriteAtomic(filepath.Join(dir, datadir.Unfinished), []byte("restore\n"))
 	if err == nil {
-		err = sm.Restore(filepath.Join(dir, datadir.Data), mvcc.Options{Trouble: t.impatient(dir, undo)}, in, bump, nil)
+		err = sm.Restore(filepath.Join(dir, datadir.Data), mvcc.Options{OnError: t.failOnWriteErrors(dir, undo)}, in, bump, nil)
 	}
 	if err == nil {
-		t.tell("checking the content", 0, 0)
-		err = t.found(dir, &h, bump)
+		t.reportProgress("checking the content", 0, 0)
+		err = t.createGroup(dir, &h, bump)
 	}
 	if err != nil {
 		return h, errors.Join(fmt.Errorf("restore %s: %w", file, err), undo(dir))
 	}
-	return h, finish(dir)
+	return h, markComplete(dir)
 }
 
-// found makes the log of a cluster of one for the state in dir. The state must match want, bump revisions later.
-func (t Tool) found(dir string, want *Header, bump uint64) error {
+// createGroup creates the log of a single-node group for the state in dir. The state must match want, with bump added to the revision.
+func (t Tool) createGroup(dir string, want *Header, bump uint64) error {
 	if err := datadir.CheckFormat(dir); err != nil {
 		return err
 	}
@@ -65,36 +64,36 @@ func (t Tool) found(dir string, want *Header, bump uint64) error {
 	if err != nil {
 		return err
 	}
-	err = node.shows(want, bump)
+	err = node.verifyContent(want, bump)
 	if err == nil {
-		err = node.begin()
+		err = node.beginLog()
 	}
-	return errors.Join(err, node.end())
+	return errors.Join(err, node.close())
 }
 
-// shows compares the state with the backup's header.
-func (s *stopped) shows(want *Header, bump uint64) error {
-	store := s.core.Space().Store
+// verifyContent compares the state with the backup's header.
+func (s *offlineNode) verifyContent(want *Header, bump uint64) error {
+	store := s.machine.Space().Store
 	if got := store.Revision() - bump; got != want.Revision {
 		return fmt.Errorf("%w: the state is of revision %d, and the header says %d", ErrFile, got, want.Revision)
 	}
-	sum, err := s.content(want.Revision + bump)
+	sum, err := s.contentHash(want.Revision + bump)
 	if err == nil && sum != want.Content {
 		err = fmt.Errorf("%w: the content at revision %d has the hash %016x, and the header says %016x", ErrFile, want.Revision, sum, want.Content)
 	}
 	return err
 }
 
-// finish marks a directory as complete.
-func finish(dir string) error {
+// markComplete marks a directory as complete.
+func markComplete(dir string) error {
 	if err := os.Remove(filepath.Join(dir, datadir.Unfinished)); err != nil {
 		return err
 	}
 	return datadir.Sync(dir)
 }
 
-// unmake removes the files that Restore made in dir.
-func unmake(dir string) error {
+// removeRestored removes the files that Restore made in dir.
+func removeRestored(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if e.Name() != datadir.Unfinished && e.Name() != datadir.LostAndFound {
@@ -104,7 +103,7 @@ func unmake(dir string) error {
 	return errors.Join(err, os.Remove(filepath.Join(dir, datadir.Unfinished)))
 }
 
-// outermostMissing returns the first missing directory on the way to dir, or "" if dir exists.
+// outermostMissing returns the first missing directory on the path to dir, or "" if dir exists.
 func outermostMissing(dir string) (missing string) {
 	for d := filepath.Clean(dir); ; d = filepath.Dir(d) {
 		if _, err := os.Stat(d); !errors.Is(err, os.ErrNotExist) {

@@ -26,7 +26,7 @@ const replayMax = 30 * time.Minute
 
 // Tool holds the options of all work on directories.
 type Tool struct {
-	Log *slog.Logger // warnings, and the last words before Fatal
+	Log *slog.Logger // receives warnings, and the last message before Fatal
 	// Fatal is called when Raft's log or the state cannot be used. It should report that and end the process.
 	Fatal func(reason string)
 	// Progress is called often, with the current step and how much of total is done; total is 0 if it is not known. Only one goroutine calls it at a
@@ -34,14 +34,14 @@ type Tool struct {
 	Progress func(step string, done, total int64)
 }
 
-func (t Tool) tell(step string, done, total int64) {
+func (t Tool) reportProgress(step string, done, total int64) {
 	if t.Progress != nil {
 		t.Progress(step, done, total)
 	}
 }
 
-// counted reports how many bytes have passed a reader or a writer.
-type counted struct {
+// progressCounter reports how many bytes have passed through a reader or a writer.
+type progressCounter struct {
 	t           Tool
 	step        string
 	done, total int64
@@ -49,53 +49,53 @@ type counted struct {
 	w           io.Writer
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *progressCounter) Read(b []byte) (int, error) {
 	n, err := c.r.Read(b)
 	c.done += int64(n)
-	c.t.tell(c.step, c.done, c.total)
+	c.t.reportProgress(c.step, c.done, c.total)
 	return n, err
 }
 
-func (c *counted) Write(b []byte) (int, error) {
+func (c *progressCounter) Write(b []byte) (int, error) {
 	n, err := c.w.Write(b)
 	c.done += int64(n)
-	c.t.tell(c.step, c.done, c.total)
+	c.t.reportProgress(c.step, c.done, c.total)
 	return n, err
 }
 
-// writeTriesMax is the number of failed writes after which a tool gives up. The store repeats a failed write thousands of times a second, and a user
+// writeAttemptsMax is the number of failed writes after which a tool gives up. The store repeats a failed write thousands of times a second, and a user
 // is waiting for the tool.
-const writeTriesMax = 100
+const writeAttemptsMax = 100
 
-// impatient ends the tool when the store in dir cannot write. It calls undo first, if there is one.
-func (t Tool) impatient(dir string, undo func(dir string) error) func(error) {
+// failOnWriteErrors returns a callback that aborts the tool when the store in dir cannot write. It calls undo first, if that is not nil.
+func (t Tool) failOnWriteErrors(dir string, undo func(dir string) error) func(error) {
 	var times atomic.Int64
 	return func(err error) {
-		if times.Add(1) != writeTriesMax {
+		if times.Add(1) != writeAttemptsMax {
 			return
 		}
 		if undo != nil {
-			_ = undo(dir) // if files are left, the next try reports them
+			_ = undo(dir) // if files remain, the next run reports them
 		}
 		reason, _, _ := strings.Cut(err.Error(), "\n")
 		t.Fatal(fmt.Sprintf("the disk of %s does not take the data: %s; make room there, or mend it, and run this again", dir, reason))
 	}
 }
 
-// stopped is the node of a directory on which no server runs. It has a state and a log, but no clients, and it sends nothing to other members.
-type stopped struct {
-	core    *core
+// offlineNode is the node of a directory on which no server runs. It has a state and a log, but no clients, and it sends nothing to other members.
+type offlineNode struct {
+	machine *offlineMachine
 	replica *replica.Replica
 }
 
-// open opens the state and the log in dir. A state without a log becomes a cluster of one.
-func (t Tool) open(dir string, skip uint64) (*stopped, error) {
-	s, room := &stopped{core: &core{skip: skip}}, valuesMemory()
-	s.core.Machine = sm.New(sm.Options{
-		Table:      command.NewTable(command.Families()...),
-		Store:      mvcc.Options{MaxMemory: room, CacheBytes: max(cacheLeast, room/2), Trouble: t.impatient(dir, nil)},
-		Incarnated: s.core.incarnated,
-		Panicked: func(name string, reason any, _ []byte) {
+// open opens the state and the log in dir. A state without a log becomes a single-node group.
+func (t Tool) open(dir string, skip uint64) (*offlineNode, error) {
+	s, valueBytes := &offlineNode{machine: &offlineMachine{skip: skip}}, valuesMemory()
+	s.machine.Machine = sm.New(sm.Options{
+		Table:         command.NewTable(command.Families()...),
+		Store:         mvcc.Options{MaxMemory: valueBytes, CacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil)},
+		OnIncarnation: s.machine.onIncarnation,
+		OnPanic: func(name string, reason any, _ []byte) {
 			t.Log.Warn("a command in the log failed, as it did when it was first applied", "command", name, "reason", reason)
 		},
 	})
@@ -105,7 +105,7 @@ func (t Tool) open(dir string, skip uint64) (*stopped, error) {
 	}
 	s.replica, err = replica.Open(replica.Options{
 		Dir: filepath.Join(dir, datadir.Raft), MachineDir: filepath.Join(dir, datadir.Data),
-		Address: address, Machine: s.core, Logger: t.Log, OnFatal: t.Fatal,
+		Address: address, Machine: s.machine, Logger: t.Log, OnFatal: t.Fatal,
 	})
 	if err != nil {
 		return nil, err
@@ -122,29 +122,28 @@ func freeAddress() (string, error) {
 	return l.Addr().String(), l.Close()
 }
 
-// replay applies the entries known to be committed, and returns those behind them.
-func (s *stopped) replay() ([]replica.Entry, error) {
+// replay applies the entries that are known to be committed, and returns those after them.
+func (s *offlineNode) replay() ([]replica.Entry, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), replayMax)
 	defer cancel()
 	return s.replica.Replay(ctx)
 }
 
-// end closes Raft, and then the state.
-func (s *stopped) end() error { return errors.Join(s.replica.Close(), s.core.Machine.Close()) }
+// close closes Raft, and then the state.
+func (s *offlineNode) close() error { return errors.Join(s.replica.Close(), s.machine.Machine.Close()) }
 
-// begin makes the state the base of a log: it commits a first entry and notes a snapshot behind it, so that new members receive the state and not
-// only later entries.
-func (s *stopped) begin() error {
+// beginLog makes the state the base of a log. It commits a first entry and records a snapshot after it, so that new members receive the state and not only later entries.
+func (s *offlineNode) beginLog() error {
 	b := replica.NewBatcher(s.replica, replica.BatcherOptions[struct{}]{
 		Seal:      func(dst []byte, h replica.Header, body []byte) []byte { return sm.SealBatch(dst, sm.Header(h), body) },
 		Incarnate: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
-		Now:       s.core.LogTime,
+		Now:       s.machine.LogTime,
 		Seed:      rand.Uint64, // for the nonce of the request for an incarnation
 		Decided:   func(*replica.Batch[struct{}], error) {},
 	})
 	defer b.Close()
-	s.core.batcher.Store(b)
-	s.core.pass()
+	s.machine.batcher.Store(b)
+	s.machine.deliverIncarnation()
 	select {
 	case <-b.Ready():
 		return s.replica.Snapshot()
@@ -153,17 +152,17 @@ func (s *stopped) begin() error {
 	}
 }
 
-// content returns the hash of everything visible at a revision.
-func (s *stopped) content(rev uint64) (uint64, error) {
-	sum, err := s.core.Content(rev, nil)
+// contentHash returns the hash of everything visible at a revision.
+func (s *offlineNode) contentHash(rev uint64) (uint64, error) {
+	sum, err := s.machine.ContentHash(rev, nil)
 	if err != nil {
 		return 0, fmt.Errorf("revision %d: %w", rev, err)
 	}
 	return sum, nil
 }
 
-// core is the state machine as Raft drives it. It stays open when Raft closes, and can leave out one entry.
-type core struct {
+// offlineMachine is the state machine as Raft drives it. It stays open when Raft closes, and can skip one entry.
+type offlineMachine struct {
 	*sm.Machine
 	skip    uint64
 	skipped bool
@@ -174,15 +173,14 @@ type core struct {
 
 type grant struct{ nonce, incarnation uint64 }
 
-// Apply passes entries to the machine, without the requests of the one to skip. The state behind that one is made durable at once: a client
-// may have sent its command again, and the next run can leave out only that later entry.
-func (c *core) Apply(entries iter.Seq2[uint64, []byte]) error {
+// Apply passes entries to the machine, without the requests of the entry to skip. The state after that entry is synced at once: a client may have sent its command again, and the next run can skip only that later entry.
+func (c *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
 	if c.skip == 0 || c.skipped {
 		return c.Machine.Apply(entries)
 	}
 	for index, data := range entries {
 		if index == c.skip {
-			c.skipped, data = true, c.Emptied(data)
+			c.skipped, data = true, c.EmptyEntry(data)
 		}
 		if data == nil {
 			continue
@@ -199,21 +197,23 @@ func (c *core) Apply(entries iter.Seq2[uint64, []byte]) error {
 }
 
 // Prepare pins the state.
-func (c *core) Prepare() (replica.SnapshotSource, error) { return c.Machine.Prepare() }
+func (c *offlineMachine) Prepare() (replica.SnapshotSource, error) { return c.Machine.Prepare() }
 
 // Recover installs a snapshot that had arrived when the node stopped.
-func (c *core) Recover(r io.Reader, stop <-chan struct{}) error { return c.Machine.Recover(r, stop) }
-
-// Close makes the state durable. It does not close the machine: stopped.end does.
-func (c *core) Close() error { return c.Sync() }
-
-func (c *core) incarnated(_, nonce, incarnation uint64) {
-	c.granted.Store(&grant{nonce, incarnation})
-	c.pass()
+func (c *offlineMachine) Recover(r io.Reader, stop <-chan struct{}) error {
+	return c.Machine.Recover(r, stop)
 }
 
-// pass gives the granted incarnation to the batcher as soon as both exist.
-func (c *core) pass() {
+// Close makes the state durable. It does not close the machine: offlineNode.close does.
+func (c *offlineMachine) Close() error { return c.Sync() }
+
+func (c *offlineMachine) onIncarnation(_, nonce, incarnation uint64) {
+	c.granted.Store(&grant{nonce, incarnation})
+	c.deliverIncarnation()
+}
+
+// deliverIncarnation gives the granted incarnation to the batcher as soon as both exist.
+func (c *offlineMachine) deliverIncarnation() {
 	if b, g := c.batcher.Load(), c.granted.Load(); b != nil && g != nil {
 		b.Incarnated(g.nonce, g.incarnation)
 	}

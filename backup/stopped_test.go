@@ -15,8 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestToolsHoldValues: a tool reads every value, in another order than they have on disk, so it loads them first.
-func TestToolsHoldValues(t *testing.T) {
+// TestToolsPreloadValues: a tool reads every value, in another order than they have on disk, so it loads them first.
+func TestToolsPreloadValues(t *testing.T) {
 	port, err := process.FreePort()
 	if err != nil {
 		t.Fatal(err)
@@ -54,25 +54,25 @@ func TestToolsHoldValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	view := node.core.Space().Store.View()
+	view := node.machine.Space().Store.View()
 	if it, ok := view.Lookup(view.Databases()[0].Keyspace, []byte("k")); !ok || it.Cold {
 		t.Errorf("the key is there: %v, and its value on disk: %v", ok, it.Cold)
 	}
-	if err := node.end(); err != nil {
+	if err := node.close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestCounted: the tool reports how many bytes have passed, and their total.
-func TestCounted(t *testing.T) {
-	var told int64
+// TestProgressCounter: the tool reports how many bytes have passed, and their total.
+func TestProgressCounter(t *testing.T) {
+	var reported int64
 	tool := Tool{Progress: func(step string, done, total int64) {
-		if told = done; step != "reading" || total != 7 {
+		if reported = done; step != "reading" || total != 7 {
 			t.Errorf("told of %s %d of %d", step, done, total)
 		}
 	}}
-	text, err := io.ReadAll(&counted{t: tool, step: "reading", total: 7, r: strings.NewReader("seven b")})
-	if err != nil || string(text) != "seven b" || told != 7 {
-		t.Errorf("read %q, %v, told of %d bytes", text, err, told)
+	text, err := io.ReadAll(&progressCounter{t: tool, step: "reading", total: 7, r: strings.NewReader("seven b")})
+	if err != nil || string(text) != "seven b" || reported != 7 {
+		t.Errorf("read %q, %v, told of %d bytes", text, err, reported)
 	}
 }

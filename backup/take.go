@@ -15,7 +15,7 @@ import (
 // TakeDir backs up a directory on which no server runs, as of a revision; 0 is the newest. The backup has the entries that the node knows to be
 // committed.
 func (t Tool) TakeDir(dir string, revision uint64, file string, w io.Writer) (h Header, err error) {
-	lock, err := lockUsed(dir)
+	lock, err := lockExisting(dir)
 	if err != nil {
 		return h, err
 	}
@@ -24,11 +24,11 @@ func (t Tool) TakeDir(dir string, revision uint64, file string, w io.Writer) (h 
 	if err != nil {
 		return h, err
 	}
-	defer func() { err = errors.Join(err, node.end()) }()
+	defer func() { err = errors.Join(err, node.close()) }()
 	if _, err := node.replay(); err != nil {
 		return h, err
 	}
-	from, err := newPinned(node, revision)
+	from, err := pinState(node, revision)
 	if err != nil {
 		return h, err
 	}
@@ -36,8 +36,8 @@ func (t Tool) TakeDir(dir string, revision uint64, file string, w io.Writer) (h 
 	return from.header(), t.write(from, file, w)
 }
 
-// lockUsed locks the directory of a node. It does not make one.
-func lockUsed(dir string) (*os.File, error) {
+// lockExisting locks the directory of a node. It does not create one.
+func lockExisting(dir string) (*os.File, error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func lockUsed(dir string) (*os.File, error) {
 	if empty {
 		return nil, fmt.Errorf("there is no data in %s", dir)
 	}
-	if err := holdsNode(dir); err != nil {
+	if err := checkNodeDir(dir); err != nil {
 		return nil, err
 	}
 	lock, err := datadir.Lock(dir)
@@ -61,8 +61,8 @@ func lockUsed(dir string) (*os.File, error) {
 	return lock, nil
 }
 
-// holdsNode refuses a directory that is not a node's.
-func holdsNode(dir string) error {
+// checkNodeDir returns an error if the directory does not belong to a node.
+func checkNodeDir(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, datadir.Data)); err != nil {
 		return fmt.Errorf("there is no node's data in %s: %w", dir, err)
 	}
@@ -72,34 +72,34 @@ func holdsNode(dir string) error {
 	return nil
 }
 
-// pinned is the state of a stopped node as of a revision.
-type pinned struct {
-	*sm.Source
+// pinnedState is the state of a stopped node as of a revision.
+type pinnedState struct {
+	*sm.SnapshotSource
 	h Header
 }
 
-func newPinned(node *stopped, revision uint64) (*pinned, error) {
-	src, err := node.core.Machine.Prepare()
+func pinState(node *offlineNode, revision uint64) (*pinnedState, error) {
+	src, err := node.machine.Machine.Prepare()
 	if err != nil {
 		return nil, err
 	}
-	facts, err := src.Facts()
+	facts, err := src.Info()
 	if err != nil {
 		return nil, errors.Join(err, src.Close())
 	}
 	if revision == 0 {
 		revision = facts.Revision
 	}
-	sum, err := node.content(revision)
+	sum, err := node.contentHash(revision)
 	if err != nil {
 		return nil, errors.Join(err, src.Close())
 	}
-	return &pinned{src, Header{
+	return &pinnedState{src, Header{
 		Cluster: node.replica.Cluster(), Node: node.replica.ID(), Revision: revision, Compacted: facts.Compacted,
-		Applied: facts.Applied, LogTime: node.core.LogTime(), Content: sum,
+		Applied: facts.Applied, LogTime: node.machine.LogTime(), Content: sum,
 	}}, nil
 }
 
-func (p *pinned) header() Header { return p.h }
+func (p *pinnedState) header() Header { return p.h }
 
-func (p *pinned) writeTo(w io.Writer) error { return p.WriteAt(p.h.Revision, w, nil) }
+func (p *pinnedState) writeTo(w io.Writer) error { return p.WriteAt(p.h.Revision, w, nil) }

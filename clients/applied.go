@@ -12,50 +12,49 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file tells the service what the state machine does. All but Hooks and Join runs on the goroutine that applies, which may post to loops but
-// must not touch a session.
+// This file has the state machine's callbacks into the service. Everything except Hooks and Attach runs on the apply goroutine, which may post to loops but must not touch a session.
 
-// Hooks returns o with the table of commands, and with the callbacks that concern clients. o.Applied and o.Said are still called.
+// Hooks returns o with the command table and the callbacks that concern clients. The original o.Applied and o.Said are still called.
 func (svc *Service) Hooks(o sm.Options) sm.Options {
-	applied, said := o.Applied, o.Said
-	o.Applied = func(node, incarnation, number uint64) {
-		svc.hub.caches.Tell()
-		svc.lookAround(false)
+	applied, onMessages := o.OnApplied, o.OnMessages
+	o.OnApplied = func(node, incarnation, number uint64) {
+		svc.hub.caches.SendNotices()
+		svc.checkTouched(false)
 		applied(node, incarnation, number)
 	}
-	o.AllApplied = svc.posts.flush
-	o.Said = func(list []keyspace.Message, lost int) {
-		said(list, lost)
-		svc.said(list, lost)
+	o.OnAllApplied = svc.posts.flush
+	o.OnMessages = func(list []keyspace.Message, lost int) {
+		onMessages(list, lost)
+		svc.publishCommitted(list, lost)
 	}
-	o.Table, o.Panicked, o.ReplyMax = svc.table, svc.panicked, svc.replyMax
-	o.RepliesMax = svc.memory / (2 * replyShare) // they are copied once more, to their clients
-	o.Users, o.Rights, o.Denied = svc.users.Follow, rightsOf, svc.denied
-	o.Listening, o.Audience = svc.hub.listening, svc.hub.audience
-	o.OnCommit, o.Cached, o.Blocked = svc.committed, svc.cached, svc.commandBlocked
-	o.Slots, o.Redirect, o.Relay = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
-	o.Drafted = svc.writer.Changed
-	o.Held = func(job uint64, keys []mvcc.Seen, held bool) {
-		svc.holds.Set(job, keys, held && !svc.node.Loading.Load()) // the jobs in the log of a node that starts are mostly over
+	o.Table, o.OnPanic, o.ReplyMax = svc.table, svc.logPanic, svc.replyMax
+	o.BatchReplyBytesMax = svc.memory / (2 * replyShare) // replies are copied once more, to their clients
+	o.OnUsers, o.Rights, o.OnDenied = svc.users.Update, rightsOf, svc.onDenied
+	o.HasSubscribers, o.CountSubscribers = svc.hub.hasSubscribers, svc.hub.countReceivers
+	o.OnCommit, o.OnCachedRead, o.OnBlocked = svc.onCommit, svc.trackRead, svc.commandBlocked
+	o.OnSlots, o.Redirect, o.Relay = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
+	o.OnStagedChanges = svc.writer.Changed
+	o.OnKeyLocks = func(job uint64, keys []mvcc.SeenKey, locked bool) {
+		svc.keyLocks.Set(job, keys, locked && !svc.node.Loading.Load()) // most jobs in the log that is replayed at startup have finished
 	}
-	o.HeldDatabase = func(job uint64, db uint32) {
+	o.OnDatabaseLock = func(job uint64, db uint32) {
 		if !svc.node.Loading.Load() {
-			svc.holds.SetDatabase(job, db)
+			svc.keyLocks.SetDatabase(job, db)
 		}
 	}
 	return o
 }
 
-// Join gives the service the state machine that was made with its hooks, before that applies anything.
-func (svc *Service) Join(m *sm.Machine) {
+// Attach gives the service the state machine that was created with its hooks. Call it before the machine applies anything.
+func (svc *Service) Attach(m *sm.Machine) {
 	svc.machine = m
 	svc.large = large.New(large.Options{
-		Life: svc.life, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, Holds: &svc.holds, Estimate: svc.clock.Estimate, Heavy: svc.pool.Run,
+		Context: svc.ctx, Conf: svc.conf, Memory: svc.memory, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks, EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run,
 	})
-	m.ShowScripts(scriptWitness{svc})
+	m.ObserveScripts(scriptObserver{svc})
 }
 
-// Apply has the state machine apply entries. Meanwhile no message about a cached key overtakes a reply: see tracking_order.go.
+// Apply applies entries to the state machine. While it runs, no invalidation overtakes a reply: see tracking_order.go.
 func (svc *Service) Apply(entries iter.Seq2[uint64, []byte]) error {
 	svc.posts.setApplying(true)
 	defer svc.posts.setApplying(false)
@@ -64,17 +63,16 @@ func (svc *Service) Apply(entries iter.Seq2[uint64, []byte]) error {
 
 // Recovered is called when a snapshot has replaced the state. Clients have then missed changes and messages.
 func (svc *Service) Recovered() {
-	svc.lookAround(true)
-	svc.hub.hangUp()
-	svc.hub.caches.Emptied()
+	svc.checkTouched(true)
+	svc.hub.disconnectAll()
+	svc.hub.caches.InvalidateAll()
 }
 
-// committed handles the changes of one request: it notes the client-side caches that have to forget a key, and the lines that may have got elements.
-// op is nil unless this process proposed the request. Apply calls committed with the store's lock held.
-func (svc *Service) committed(changes []mvcc.Change, op *sm.LocalOp) {
+// onCommit handles the changes of one request: it records which client-side caches must invalidate a key, and which wait queues may have new elements. op is nil unless this process proposed the request. Apply calls onCommit with the store's lock held.
+func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 	svc.writer.Changed(len(changes))
 	if svc.hub.caches.Any() {
-		svc.tellCaches(changes, op)
+		svc.invalidateCaches(changes, op)
 	}
 	w := &svc.waiters
 	if !w.any() {
@@ -83,35 +81,34 @@ func (svc *Service) committed(changes []mvcc.Change, op *sm.LocalOp) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range changes {
-		if len(w.streams) > 0 {
+		if len(w.streamQueues) > 0 {
 			w.touchStreams(&changes[i])
 		}
 		switch c := &changes[i]; c.Kind {
 		case mvcc.ChangeElementPut, mvcc.ChangePut:
-			for db := range w.dbs {
-				w.touch(w.lines[lineKey{key: string(c.Key), db: db, typ: c.New.Type}])
+			for db := range w.queuesByDB {
+				w.touch(w.queues[queueKey{key: string(c.Key), db: db, typ: c.New.Type}])
 			}
 		case mvcc.ChangeBind:
-			if w.dbs[c.Database] > 0 && !slices.Contains(w.bound, c.Database) {
-				w.bound = append(w.bound, c.Database)
+			if w.queuesByDB[c.Database] > 0 && !slices.Contains(w.reboundDBs, c.Database) {
+				w.reboundDBs = append(w.reboundDBs, c.Database)
 			}
 		}
 	}
 }
 
-// cached remembers the keys of a read that apply runs for a client with a cache. The request's earlier changes are handled first, since the
-// read has seen them.
-func (svc *Service) cached(op *sm.LocalOp, before []mvcc.Change, keys [][]byte) {
-	svc.tellCaches(before, op)
+// trackRead records the keys of a read that apply runs for a tracking client. The request's earlier changes are handled first, because the read has seen them.
+func (svc *Service) trackRead(op *sm.LocalOp, before []mvcc.Change, keys [][]byte) {
+	svc.invalidateCaches(before, op)
 	svc.hub.caches.RememberKeys(op.Cache.(*cache).Cache, keys)
 }
 
-// tellCaches notes which caches have to forget a key, for those changes of a request that no earlier call had. op may be nil.
-func (svc *Service) tellCaches(changes []mvcc.Change, op *sm.LocalOp) {
+// invalidateCaches prepares invalidations for those changes of a request that no earlier call has handled. op may be nil.
+func (svc *Service) invalidateCaches(changes []mvcc.Change, op *sm.LocalOp) {
 	var by *Session
 	if op != nil {
 		by = sessionOf(op.Owner)
-		changes, op.Told = changes[min(int(op.Told), len(changes)):], int32(len(changes))
+		changes, op.NotifiedChanges = changes[min(int(op.NotifiedChanges), len(changes)):], int32(len(changes))
 	}
 	svc.hub.caches.Changed(changes, by, svc.machine.LogTime())
 }
@@ -125,19 +122,18 @@ func rightsOf(op *sm.LocalOp) *acl.Rights {
 }
 
 // commandBlocked registers the client of a command that found nothing. Apply calls it with the store's lock held.
-func (svc *Service) commandBlocked(op *sm.LocalOp) { svc.waiters.list(op.Owner.(*waiter)) }
+func (svc *Service) commandBlocked(op *sm.LocalOp) { svc.waiters.register(op.Owner.(*waiter)) }
 
-// said gives the messages of committed requests to the subscribers of this node. lost is the number
-// of messages that were dropped because there were too many. Apply calls it.
-func (svc *Service) said(list []keyspace.Message, lost int) {
+// publishCommitted delivers the messages of committed requests to this node's subscribers. lost is the number of messages that were dropped because there were too many. Apply calls it.
+func (svc *Service) publishCommitted(list []keyspace.Message, lost int) {
 	if lost > 0 {
-		svc.log.Warn("more messages at once than are kept for subscribers", "told", len(list), "lost", lost)
+		svc.log.Warn("too many messages in one batch; some were not delivered to subscribers", "delivered", len(list), "lost", lost)
 	}
-	svc.hub.tell(list)
+	svc.hub.publish(list)
 }
 
-// denied is noteDenials for a command that ran from the log. Apply calls it.
-func (svc *Service) denied(op *sm.LocalOp, denials []command.Denial) {
+// onDenied is noteDenials for a command that ran from the log. Apply calls it.
+func (svc *Service) onDenied(op *sm.LocalOp, denials []command.Denial) {
 	if s := sessionOf(op.Owner); s != nil {
 		s.noteDenials(&command.Caller{Denials: denials})
 	}

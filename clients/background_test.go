@@ -12,8 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// A pipeline has the replies that it has on a node without a background, whichever of its
-// requests turn out to be large.
+// A pipeline gets the same replies as on a node without background requests, whichever of its requests turn out to be large.
 func TestPipelinesKeepTheirOrder(t *testing.T) {
 	const push = "EVAL for/i=1,ARGV[1]/do/redis.call('RPUSH','l',redis.call('INCR','n'))/end/return/redis.call('LLEN','l') 0 "
 	steps := [][]string{
@@ -21,7 +20,7 @@ func TestPipelinesKeepTheirOrder(t *testing.T) {
 		{"SELECT 1", "INCR n", "SELECT 0"}, {"CLIENT REPLY SKIP", push + "9"}, {"COPY l m REPLACE", "LLEN m"}, {"DBSIZE"},
 		{"MULTI", "INCR n", "PING", "LLEN l", "EXEC"}, {"MULTI", push + "9", "GET n", "EXEC"}, {"SET big " + strings.Repeat("x", 200_000)},
 	}
-	forking := startForking(t)
+	forking := startWithLowThreshold(t)
 	clients := [2]*wireClient{forking.wire(t), startNode(t, "--large-request-changes", "0").wire(t)}
 	rng := rand.New(rand.NewPCG(40, 1))
 	for round := range 10 {
@@ -46,31 +45,33 @@ func TestPipelinesKeepTheirOrder(t *testing.T) {
 			t.Fatalf("round %d: %.40q has the replies\n%swant\n%s", round, lines, replies[0], replies[1])
 		}
 	}
-	if jobs := forking.large.Beside.Load(); jobs < 30 {
+	if jobs := forking.large.InBackground.Load(); jobs < 30 {
 		t.Errorf("only %d requests ran in the background", jobs)
 	}
 }
 
 // What a client has sent after a large request takes effect though the client is gone.
 func TestSkippedWritesOutliveTheirClient(t *testing.T) {
-	n := startForking(t)
+	n := startWithLowThreshold(t)
 	c, sender := n.dial(t), n.wire(t)
 	sender.Append("EVAL", "while redis.call('INCR','n') < 100000 do end", "0")
 	sender.Send("RENAME", "n", "done")
-	talk.Until(t, "the script has begun", func() bool { return n.holds.Any() || n.machine.Scripting().Runs() || n.large.Beside.Load() > 0 })
+	talk.Until(t, "the script has begun", func() bool {
+		return n.keyLocks.Any() || n.machine.Scripting().AnyKillable() || n.large.InBackground.Load() > 0
+	})
 	sender.Close()
-	talk.Until(t, "the second write is applied", func() bool { return c.Say("GET done") == `"100000"` })
+	talk.Until(t, "the second write is applied", func() bool { return c.Run("GET done") == `"100000"` })
 }
 
 // While a script depends on a whole database, only the writers of that database wait.
 func TestLockedDatabase(t *testing.T) {
-	n := startForking(t)
+	n := startWithLowThreshold(t)
 	c, script, writer := n.dial(t), n.wire(t), n.wire(t)
-	c.Say("SET k old")
+	c.Run("SET k old")
 	script.Send("EVAL", "redis.call('DEL',unpack(redis.call('KEYS','*'))) while true do end", "0")
 	talk.Until(t, "the script runs with its lock", func() bool {
 		defer n.machine.RUnlock()
-		return n.machine.RLock() && n.machine.Space().AnyLocked(n.machine.LogTime()) && n.machine.Scripting().Runs()
+		return n.machine.RLock() && n.machine.Space().AnyLocked(n.machine.LogTime()) && n.machine.Scripting().AnyKillable()
 	})
 	writer.Send("SET", "new", "1", "GET")
 	c.Want("GET k", `"old"`)
@@ -79,8 +80,8 @@ func TestLockedDatabase(t *testing.T) {
 	c.Want("SET k 1", "OK")
 	c.Want("SELECT 0", "OK")
 	c.Want("EXISTS new", "(integer) 0")
-	talk.Until(t, "the script is killed", func() bool { return c.Say("SCRIPT KILL") == "OK" })
-	script.Hears("- ERR Script killed by user with SCRIPT KILL...")
+	talk.Until(t, "the script is killed", func() bool { return c.Run("SCRIPT KILL") == "OK" })
+	script.Expect("- ERR Script killed by user with SCRIPT KILL...")
 	writer.Next()
 	c.Want("EXISTS k new", "(integer) 2")
 }
@@ -88,7 +89,7 @@ func TestLockedDatabase(t *testing.T) {
 // Large requests succeed in the background while other clients write to their undeclared keys, keys
 // expire, and other requests want the same database.
 func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
-	n := startForking(t)
+	n := startWithLowThreshold(t)
 	const rounds = 10
 	done := make(chan string)
 	for client := range 3 {
@@ -115,8 +116,8 @@ func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 				t.Error(failed)
 			}
 		default:
-			c.Say("INCR n")
-			c.Say(fmt.Sprint("SET volatile", increments, " v PX 2"))
+			c.Run("INCR n")
+			c.Run(fmt.Sprint("SET volatile", increments, " v PX 2"))
 			increments++
 		}
 	}
@@ -126,7 +127,7 @@ func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 	}
 }
 
-// An endless script is aborted by the clock, also in a pipeline, in a block, and if it only reads.
+// An endless script is aborted by the clock, also in a pipeline, in a transaction, and if it only reads.
 func TestRequestTimeMax(t *testing.T) {
 	n := startNode(t, "--request-time-max", "50")
 	c := n.wire(t)
@@ -137,38 +138,38 @@ func TestRequestTimeMax(t *testing.T) {
 	c.Append("SET", "a", "1")
 	c.Append("EVAL", endless, "0")
 	c.sendAll("EXEC", "EXISTS a k")
-	c.Hears("- ERR "+tooLong, "- ERR "+tooLong, "+ OK", "+ QUEUED", "+ QUEUED", "- EXECABORT Transaction discarded because of: "+tooLong, ": 0")
+	c.Expect("- ERR "+tooLong, "- ERR "+tooLong, "+ OK", "+ QUEUED", "+ QUEUED", "- EXECABORT Transaction discarded because of: "+tooLong, ": 0")
 }
 
-// A limit that a read of a block exceeds rolls back the block's writes.
-func TestLimitOfReadRollsBackBlock(t *testing.T) {
+// If a read in a transaction exceeds a limit, the transaction's writes are rolled back.
+func TestReadLimitRollsBackTransaction(t *testing.T) {
 	for limit, reads := range map[string][]string{
 		"request-steps-max":          strings.Split(strings.Repeat("LPOS l none|", 100)+"LLEN l", "|"),
 		"client-output-buffer-limit": {"SRANDMEMBER s -1000000"},
 	} {
 		n := startNode(t, "--client-output-buffer-limit", "normal 1mb 0 0")
 		c := n.dial(t)
-		c.Say("RPUSH l" + strings.Repeat(" x", 1000))
-		c.Say("SADD s member")
+		c.Run("RPUSH l" + strings.Repeat(" x", 1000))
+		c.Run("SADD s member")
 		if limit == "request-steps-max" {
-			c.Say("CONFIG SET request-steps-max 10000")
+			c.Run("CONFIG SET request-steps-max 10000")
 		}
 		for _, line := range append([]string{"MULTI", "SET k v"}, reads...) {
-			c.Say(line)
+			c.Run(line)
 		}
 		c.Contains("EXEC", "EXECABORT", limit)
 		c.Want("EXISTS k", "(integer) 0")
 	}
 }
 
-// A snapshot tells that a batch was applied, but not whether a request in it was undone or skipped.
-func TestLostReplyOfTrialIsUnknown(t *testing.T) {
+// A snapshot shows that a batch was applied, but not whether a request in it was rolled back or skipped.
+func TestLostReplyOfAttemptIsUnknown(t *testing.T) {
 	for _, c := range []struct {
 		op   sm.LocalOp
 		want resp.Value
-	}{{sm.LocalOp{}, commit.ReplyLost}, {sm.LocalOp{Trial: true}, commit.OutcomeUnknown}, {sm.LocalOp{Chained: true}, commit.OutcomeUnknown}} {
+	}{{sm.LocalOp{}, commit.ReplyLost}, {sm.LocalOp{IsAttempt: true}, commit.OutcomeUnknown}, {sm.LocalOp{Chained: true}, commit.OutcomeUnknown}} {
 		if got := failureOf(&c.op, commit.ReplyLost); string(got.Text()) != string(c.want.Text()) {
-			t.Errorf("trial %v, chained %v: %s, want %s", c.op.Trial, c.op.Chained, got.Text(), c.want.Text())
+			t.Errorf("trial %v, chained %v: %s, want %s", c.op.IsAttempt, c.op.Chained, got.Text(), c.want.Text())
 		}
 	}
 }

@@ -10,349 +10,336 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A blocking command such as BLPOP enters the log like any other write. If it finds nothing, it changes nothing, and its client waits on this node.
-// Apply registers the client at the command's place in the log, so the client misses no later write. The server tries the command again, for the one
-// key that was written:
+// A blocking command such as BLPOP enters the log like any other write. If it finds nothing, it changes nothing, and its client waits on this node. Apply registers the client at the command's position in the log, so the client misses no later write. The server retries the command for the one key that was written:
 //
-//   - in the same batch, directly behind a write of this node to that key, so that no other client takes the new elements in between: see stageBehind;
-//   - after a batch of any node was applied, if the key has more elements than the tries under way may take: see ready.
+//   - in the same batch, directly after a write of this node to that key, so that no other client takes the new elements in between: see stageRetriesAfter;
+//   - after a batch of any node was applied, if the key has more elements than the retries in flight can take: see retriesFor.
 //
-// It would be simpler to try all clients of a key after each write, but wrong. A client may have only one try in flight, since a second one might
-// take an element for a client that has been served already. And while a client is tried in vain, a new element would go to a client that began to
-// wait later. So the clients of a line are tried in the order in which they began to wait, and no more of them than the elements may serve.
+// Retrying all clients of a key after each write would be simpler, but wrong. A client may have only one retry in flight, because a second one might take an element for a client that has already been served. And while a client's retry is failing, a new element would go to a client that started waiting later. So the clients in a queue are retried in the order in which they started waiting, and only as many as the elements can serve.
 //
-// It would also be wrong to try too seldom: a client would wait although there is an element for it. So if a client stops waiting while it is tried,
-// or because its try failed, the server looks at the key again, and the next client is tried.
+// Retrying too rarely would also be wrong: a client would wait although there is an element for it. So if a client stops waiting during its retry, or because the retry failed, the server checks the key again and retries the next client.
 
 // waiters holds the clients of this node that wait in blocking commands.
 type waiters struct {
-	listed  atomic.Int64 // number of clients in lines; while it is 0, writes skip the look-up
-	blocked atomic.Int64 // clients whose command has found nothing yet: blocked_clients of INFO
+	registered atomic.Int64 // number of clients in queues; while it is 0, writes skip the lookup
+	blocked    atomic.Int64 // clients whose command has found nothing yet: blocked_clients of INFO
 
-	mu      sync.Mutex // innermost; may be locked while the store's lock is held
-	seq     uint64     // highest waiter.seq; follows the wall clock, so that numbers of other nodes fit in
-	lines   map[lineKey]*line
-	dbs     map[uint32]int        // number of lines in each database
-	streams map[lineKey][]lineKey // lines of each stream, by lineKey.at
-	touched []*line               // lines whose keys were written since the last lookAround
-	bound   []uint32              // databases that were exchanged or emptied after the last call of lookAround
-	home    *loop                 // the loop that stages all tries found by look, so that they have one order
+	mu           sync.Mutex // innermost; may be locked while the store's lock is held
+	seq          uint64     // highest waiter.seq; tracks the wall clock, so that it is comparable across nodes
+	queues       map[queueKey]*waitQueue
+	queuesByDB   map[uint32]int          // number of queues in each database
+	streamQueues map[queueKey][]queueKey // queues of each stream, by queueKey.streamKey
+	touched      []*waitQueue            // queues whose keys were written since the last checkTouched
+	reboundDBs   []uint32                // databases that were swapped or flushed since the last checkTouched
+	retryLoop    *loop                   // stages all retries that checkQueues finds, so that they have a single order
 }
 
-// line is a queue of clients that wait for elements of one type, at one key of a database. They are linked in the order in which they began to wait.
-type line struct {
-	id          lineKey
-	first, last *seat
-	idle        *seat // no client before this one can be tried now; nil: no client at all
-	tries       int   // number of tries in flight for this line
-	doubtful    int   // clients of this line with a try in flight, for any line, that may find nothing
-	large       bool  // a try in flight for this line may become a job, which later tries would overtake
-	touched     bool  // is in waiters.touched
+// waitQueue holds the clients that wait for elements of one type at one key of a database. They are linked in the order in which they started waiting.
+type waitQueue struct {
+	id            queueKey
+	first, last   *waitEntry
+	firstIdle     *waitEntry // no earlier client can be retried now; nil if none can
+	retries       int        // number of retries in flight for this queue
+	uncertain     int        // clients in this queue whose retry in flight, for any queue, may find nothing
+	hasLargeRetry bool       // a retry in flight may become a job, which later retries would overtake
+	touched       bool       // is in waiters.touched
 }
 
-type lineKey struct {
+type queueKey struct {
 	key string
 	db  uint32
 	typ mvcc.Type
 
-	// A stream has a line for each consumer group, and one for clients that read without a group and take nothing.
-	group string
-	reads bool
+	// A stream has one queue per consumer group, and one for clients that read without a group and consume nothing.
+	group    string
+	readOnly bool
 }
 
-// at returns id without group and reads. The result is the same for all lines of a stream.
-func (id lineKey) at() lineKey { return lineKey{key: id.key, db: id.db, typ: id.typ} }
+// streamKey returns id without group and readOnly. The result is the same for all queues of a stream.
+func (id queueKey) streamKey() queueKey { return queueKey{key: id.key, db: id.db, typ: id.typ} }
 
-// seat is the entry of one client in a line. A client that waits for several keys has a seat in each of their lines.
-type seat struct {
-	b             *waiter
-	line          *line
-	before, after *seat
+// waitEntry is one client's entry in a queue. A client that waits for several keys has an entry in the queue of each.
+type waitEntry struct {
+	b          *waiter
+	queue      *waitQueue
+	prev, next *waitEntry
 }
 
-// try is an attempt to serve the client b from the line id. It has yet to be staged.
-type try struct {
+// retry is an attempt to serve the client b from the queue id. It has not been staged yet.
+type retry struct {
 	b  *waiter
-	id lineKey
+	id queueKey
 }
 
-func (w *waiters) any() bool { return w.listed.Load() > 0 }
+func (w *waiters) any() bool { return w.registered.Load() > 0 }
 
-// list registers a client whose command found nothing. If the client is registered already, list ends its latest try, and the client waits on. Apply
-// calls list at the command's place in the log. Reads that find nothing call it with the store's read lock held.
-func (w *waiters) list(b *waiter) {
+// register adds a client whose command found nothing to its queues. If the client is already registered, register ends its latest retry, and the client keeps waiting. Apply calls register at the command's position in the log. Reads that find nothing call it with the store's read lock held.
+func (w *waiters) register(b *waiter) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if b.gone {
+	if b.unregistered {
 		return
 	}
-	if b.listed {
-		w.endTry(b)
-		if b.least > 1 { // there may be elements, but too few for this client: others may take them
-			for i := range b.seats {
-				w.touch(b.seats[i].line)
+	if b.registered {
+		w.endRetry(b)
+		if b.elementsMin > 1 { // there may be elements, but too few for this client: others may take them
+			for i := range b.entries {
+				w.touch(b.entries[i].queue)
 			}
 		}
 		return
 	}
-	if w.lines == nil {
-		w.lines, w.dbs, w.streams = map[lineKey]*line{}, map[uint32]int{}, map[lineKey][]lineKey{}
+	if w.queues == nil {
+		w.queues, w.queuesByDB, w.streamQueues = map[queueKey]*waitQueue{}, map[uint32]int{}, map[queueKey][]queueKey{}
 	}
-	if w.home == nil {
-		w.home = b.s.loop
+	if w.retryLoop == nil {
+		w.retryLoop = b.s.loop
 	}
 	w.seq = max(w.seq+1, uint64(time.Now().UnixNano()), b.ticket)
-	b.seq, b.listed, b.trying = cmp.Or(b.ticket, w.seq), true, false
-	b.seats = make([]seat, 0, len(b.keys))
+	b.seq, b.registered, b.retrying = cmp.Or(b.ticket, w.seq), true, false
+	b.entries = make([]waitEntry, 0, len(b.keys))
 	for _, key := range b.keys {
-		w.join(b, b.lineOf(key))
+		w.enqueue(b, b.queueOf(key))
 	}
-	w.listed.Add(1)
+	w.registered.Add(1)
 }
 
-func (w *waiters) join(b *waiter, id lineKey) {
-	l := w.lines[id]
+func (w *waiters) enqueue(b *waiter, id queueKey) {
+	l := w.queues[id]
 	if l == nil {
-		l = &line{id: id}
-		w.lines[id] = l
-		w.dbs[id.db]++
+		l = &waitQueue{id: id}
+		w.queues[id] = l
+		w.queuesByDB[id.db]++
 		if id.typ == mvcc.Stream {
-			w.streams[id.at()] = append(w.streams[id.at()], id)
+			w.streamQueues[id.streamKey()] = append(w.streamQueues[id.streamKey()], id)
 		}
 	}
-	before := l.last
-	for before != nil && before.b.seq > b.seq { // b has waited on another node before
-		before = before.before
+	prev := l.last
+	for prev != nil && prev.b.seq > b.seq { // b has waited on another node before
+		prev = prev.prev
 	}
-	if before != nil && before.b == b {
+	if prev != nil && prev.b == b {
 		return // the command names the key twice
 	}
-	b.seats = append(b.seats, seat{b: b, line: l, before: before})
-	p := &b.seats[len(b.seats)-1]
-	if before != nil {
-		p.after, before.after = before.after, p
+	b.entries = append(b.entries, waitEntry{b: b, queue: l, prev: prev})
+	p := &b.entries[len(b.entries)-1]
+	if prev != nil {
+		p.next, prev.next = prev.next, p
 	} else {
-		p.after, l.first = l.first, p
+		p.next, l.first = l.first, p
 	}
-	if p.after != nil {
-		p.after.before = p
+	if p.next != nil {
+		p.next.prev = p
 	} else {
 		l.last = p
 	}
-	if l.idle == nil || b.seq < l.idle.b.seq {
-		l.idle = p
+	if l.firstIdle == nil || b.seq < l.firstIdle.b.seq {
+		l.firstIdle = p
 	}
 }
 
-// drop ends a client's waiting. If the client was being tried for the line on, and the line has other clients to try, look is true. Then the caller
-// must call Service.look for that line.
-func (w *waiters) drop(b *waiter) (on lineKey, look bool) {
+// unregister removes a client from its queues. recheck is true if the client had a retry in flight for the queue retried, and that queue has other clients to retry. The caller must then call Service.checkQueues for it.
+func (w *waiters) unregister(b *waiter) (retried queueKey, recheck bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	b.gone = true
-	if !b.listed {
-		return lineKey{}, false
+	b.unregistered = true
+	if !b.registered {
+		return queueKey{}, false
 	}
-	on, look = b.on, b.trying
-	w.endTry(b)
-	b.listed = false
-	w.listed.Add(-1)
-	for i := range b.seats {
-		w.leave(&b.seats[i])
+	retried, recheck = b.retryQueue, b.retrying
+	w.endRetry(b)
+	b.registered = false
+	w.registered.Add(-1)
+	for i := range b.entries {
+		w.dequeue(&b.entries[i])
 	}
-	b.seats = nil
-	l := w.lines[on]
-	return on, look && l != nil && l.idle != nil
+	b.entries = nil
+	l := w.queues[retried]
+	return retried, recheck && l != nil && l.firstIdle != nil
 }
 
-func (w *waiters) leave(p *seat) {
-	l := p.line
-	if l.idle == p {
-		l.idle = p.after
+func (w *waiters) dequeue(p *waitEntry) {
+	l := p.queue
+	if l.firstIdle == p {
+		l.firstIdle = p.next
 	}
-	if p.before != nil {
-		p.before.after = p.after
+	if p.prev != nil {
+		p.prev.next = p.next
 	} else {
-		l.first = p.after
+		l.first = p.next
 	}
-	if p.after != nil {
-		p.after.before = p.before
+	if p.next != nil {
+		p.next.prev = p.prev
 	} else {
-		l.last = p.before
+		l.last = p.prev
 	}
 	if l.first != nil {
 		return
 	}
-	delete(w.lines, l.id)
+	delete(w.queues, l.id)
 	if l.id.typ == mvcc.Stream {
-		w.leaveStream(l.id)
+		w.removeStreamQueue(l.id)
 	}
-	if w.dbs[l.id.db]--; w.dbs[l.id.db] == 0 {
-		delete(w.dbs, l.id.db)
+	if w.queuesByDB[l.id.db]--; w.queuesByDB[l.id.db] == 0 {
+		delete(w.queuesByDB, l.id.db)
 	}
 }
 
-func (w *waiters) leaveStream(id lineKey) {
-	list := w.streams[id.at()]
-	if list = slices.DeleteFunc(list, func(o lineKey) bool { return o == id }); len(list) == 0 {
-		delete(w.streams, id.at())
+func (w *waiters) removeStreamQueue(id queueKey) {
+	list := w.streamQueues[id.streamKey()]
+	if list = slices.DeleteFunc(list, func(o queueKey) bool { return o == id }); len(list) == 0 {
+		delete(w.streamQueues, id.streamKey())
 	} else {
-		w.streams[id.at()] = list
+		w.streamQueues[id.streamKey()] = list
 	}
 }
 
-// beginTry marks a client as being tried for a line. doubtful means that the try may find nothing. The caller holds w.mu.
-func (w *waiters) beginTry(b *waiter, l *line, doubtful bool) try {
-	b.trying, b.on, b.doubtful = true, l.id, doubtful
-	l.tries++
-	l.large = b.trial && b.typ != mvcc.Stream // the consumers of a group have no order that is worth a wait
-	if doubtful {
-		for i := range b.seats {
-			b.seats[i].line.doubtful++
+// beginRetry marks a client as having a retry in flight for a queue. uncertain means that the retry may find nothing. The caller holds w.mu.
+func (w *waiters) beginRetry(b *waiter, l *waitQueue, uncertain bool) retry {
+	b.retrying, b.retryQueue, b.uncertain = true, l.id, uncertain
+	l.retries++
+	l.hasLargeRetry = b.mayBeLarge && b.typ != mvcc.Stream // the order of a group's consumers is not worth waiting for
+	if uncertain {
+		for i := range b.entries {
+			b.entries[i].queue.uncertain++
 		}
 	}
-	return try{b, l.id}
+	return retry{b, l.id}
 }
 
-// endTry marks a client as not being tried, so that it can be tried again. The caller holds w.mu.
-func (w *waiters) endTry(b *waiter) {
-	if !b.trying {
+// endRetry marks a client as having no retry in flight, so that it can be retried again. The caller holds w.mu.
+func (w *waiters) endRetry(b *waiter) {
+	if !b.retrying {
 		return
 	}
-	b.trying = false
-	for i := range b.seats {
-		p := &b.seats[i]
-		if p.line.id == b.on {
-			p.line.tries--
-			p.line.large = p.line.large && !b.trial
+	b.retrying = false
+	for i := range b.entries {
+		p := &b.entries[i]
+		if p.queue.id == b.retryQueue {
+			p.queue.retries--
+			p.queue.hasLargeRetry = p.queue.hasLargeRetry && !b.mayBeLarge
 		}
-		if b.doubtful {
-			p.line.doubtful--
+		if b.uncertain {
+			p.queue.uncertain--
 		}
-		if p.line.idle == nil || b.seq < p.line.idle.b.seq {
-			p.line.idle = p
+		if p.queue.firstIdle == nil || b.seq < p.queue.firstIdle.b.seq {
+			p.queue.firstIdle = p
 		}
 	}
 }
 
-// next returns the first client in the line that can be tried now, or nil.
-func (l *line) next() *waiter {
-	for l.idle != nil && (l.idle.b.trying || l.idle.b.leaving) {
-		l.idle = l.idle.after
+// next returns the first client in the queue that can be retried now, or nil.
+func (l *waitQueue) next() *waiter {
+	for l.firstIdle != nil && (l.firstIdle.b.retrying || l.firstIdle.b.canceling) {
+		l.firstIdle = l.firstIdle.next
 	}
-	if l.idle == nil {
+	if l.firstIdle == nil {
 		return nil
 	}
-	return l.idle.b
+	return l.firstIdle.b
 }
 
-// nextFor returns the first client in the line that can be tried now and is content with n elements, or nil. It passes over clients that need more.
-func (l *line) nextFor(n int) *waiter {
+// nextFor returns the first client in the queue that can be retried now and needs no more than n elements, or nil.
+func (l *waitQueue) nextFor(n int) *waiter {
 	b := l.next()
-	if b == nil || b.least <= n {
+	if b == nil || b.elementsMin <= n {
 		return b
 	}
-	for p := l.idle.after; p != nil; p = p.after {
-		if b := p.b; b.least <= n && !b.trying && !b.leaving {
+	for p := l.firstIdle.next; p != nil; p = p.next {
+		if b := p.b; b.elementsMin <= n && !b.retrying && !b.canceling {
 			return b
 		}
 	}
 	return nil
 }
 
-// giveUp ends a client's waiting, and reports whether it could. It cannot while the client is being tried. Then it only prevents further tries, and
-// the caller must call it again if this try finds nothing.
-func (w *waiters) giveUp(b *waiter) bool {
+// tryCancel unregisters a client, and reports whether it could. It cannot while a retry is in flight. In that case it only prevents further retries, and the caller must call it again if the current retry finds nothing.
+func (w *waiters) tryCancel(b *waiter) bool {
 	w.mu.Lock()
-	b.leaving = true
-	trying := b.trying
+	b.canceling = true
+	retrying := b.retrying
 	w.mu.Unlock()
-	if trying {
+	if retrying {
 		return false
 	}
-	w.drop(b)
+	w.unregister(b)
 	return true
 }
 
-// takeBehind appends the tries that are to follow directly behind a write. The write adds up to most elements for the line id, and at least certain
-// ones unless it fails. Nothing is appended while a client of the line has a try in flight that may find nothing: that client comes first, and may
-// need the new elements.
-func (w *waiters) takeBehind(dst []try, id lineKey, most, certain int) []try {
+// retriesAfterWrite appends the retries to stage directly after a write. The write adds at most maxAdded elements for the queue id, and at least minAdded unless it fails. Nothing is appended while a client in the queue has a retry in flight that may find nothing: that client comes first, and may need the new elements.
+func (w *waiters) retriesAfterWrite(dst []retry, id queueKey, maxAdded, minAdded int) []retry {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	l := w.lines[id]
-	if l == nil || l.doubtful > 0 {
+	l := w.queues[id]
+	if l == nil || l.uncertain > 0 {
 		return dst
 	}
-	for len(dst) < behindMax && most > 0 && !l.large {
+	for len(dst) < retriesPerWriteMax && maxAdded > 0 && !l.hasLargeRetry {
 		b := l.next()
 		if b == nil {
 			break
 		}
-		dst = append(dst, w.beginTry(b, l, certain < b.least))
-		most -= b.most
-		certain -= b.most
+		dst = append(dst, w.beginRetry(b, l, minAdded < b.elementsMin))
+		maxAdded -= b.elementsMax
+		minAdded -= b.elementsMax
 	}
 	return dst
 }
 
-// touch notes a line for the next lookAround. l may be nil. A line in which no client can be tried now is left out: either a try in flight finds the
-// new elements, or the line is looked at when that try ends.
-func (w *waiters) touch(l *line) {
+// touch marks a queue for the next checkTouched. l may be nil. A queue in which no client can be retried now is skipped: either a retry in flight finds the new elements, or the queue is checked when that retry ends.
+func (w *waiters) touch(l *waitQueue) {
 	if l != nil && !l.touched && l.next() != nil {
 		l.touched = true
 		w.touched = append(w.touched, l)
 	}
 }
 
-// lookAround tries the clients whose keys may have got elements from the batch that was just applied. After a snapshot was loaded, everywhere is
-// true, and it looks at all lines. The goroutine that applies calls it with no lock held.
-func (svc *Service) lookAround(everywhere bool) {
+// checkTouched retries the clients whose keys may have received elements from the batch that was just applied. After a snapshot was loaded, all is true, and it checks every queue. The apply goroutine calls it with no lock held.
+func (svc *Service) checkTouched(all bool) {
 	w := &svc.waiters
-	svc.changes.Moved()
+	svc.changes.NotifyApplied()
 	if !w.any() {
 		return
 	}
 	w.mu.Lock()
-	lines := w.touched
-	for _, l := range lines {
+	queues := w.touched
+	for _, l := range queues {
 		l.touched = false
 	}
-	if everywhere || len(w.bound) > 0 {
-		lines = append(lines, w.linesOf(w.bound, everywhere)...)
+	if all || len(w.reboundDBs) > 0 {
+		queues = append(queues, w.queuesOf(w.reboundDBs, all)...)
 	}
-	w.touched, w.bound = nil, w.bound[:0]
-	ids := make([]lineKey, len(lines))
-	for i, l := range lines {
+	w.touched, w.reboundDBs = nil, w.reboundDBs[:0]
+	ids := make([]queueKey, len(queues))
+	for i, l := range queues {
 		ids[i] = l.id
 	}
 	w.mu.Unlock()
-	svc.look(ids)
+	svc.checkQueues(ids)
 }
 
-// linesOf returns the lines of some databases, or of all. The line whose first client has waited longest comes first. The caller holds w.mu.
-func (w *waiters) linesOf(dbs []uint32, all bool) (lines []*line) {
-	for id, l := range w.lines {
+// queuesOf returns the queues of some databases, or of all. The queue whose first client has waited longest comes first. The caller holds w.mu.
+func (w *waiters) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
+	for id, l := range w.queues {
 		if all || slices.Contains(dbs, id.db) {
-			lines = append(lines, l)
+			queues = append(queues, l)
 		}
 	}
-	slices.SortFunc(lines, func(a, b *line) int {
+	slices.SortFunc(queues, func(a, b *waitQueue) int {
 		return cmp.Or(cmp.Compare(a.first.b.seq, b.first.b.seq), cmp.Compare(a.id.key, b.id.key))
 	})
-	return lines
+	return queues
 }
 
-// look counts the elements that there are now for some lines, and has as many clients tried as these may serve. Clients that only read are woken
-// instead. Any goroutine may call it, with no lock held.
-func (svc *Service) look(ids []lineKey) {
+// checkQueues counts the elements that are available for some queues, and retries as many clients as these can serve. Clients that only read are woken instead. Any goroutine may call it, with no lock held.
+func (svc *Service) checkQueues(ids []queueKey) {
 	if len(ids) == 0 {
 		return
 	}
-	var tries []try
+	var retries []retry
 	if svc.machine.RLock() {
 		for _, id := range ids {
-			if id.reads {
+			if id.readOnly {
 				svc.waiters.wake(id)
 				continue
 			}
@@ -360,43 +347,41 @@ func (svc *Service) look(ids []lineKey) {
 			if id.typ == mvcc.Stream {
 				n, err := view.GroupReady([]byte(id.key), []byte(id.group))
 				if err != nil {
-					svc.waiters.endLine(id, err)
+					svc.waiters.failQueue(id, err)
 				}
-				tries = svc.waiters.ready(tries, id, n)
+				retries = svc.waiters.retriesFor(retries, id, n)
 				continue
 			}
-			tries = svc.waiters.ready(tries, id, view.Ready([]byte(id.key), id.typ))
+			retries = svc.waiters.retriesFor(retries, id, view.Ready([]byte(id.key), id.typ))
 		}
 	}
 	svc.machine.RUnlock()
-	if len(tries) > 0 {
-		home := svc.waiters.home // needs no lock: it was set when the first client was listed, and stays
-		home.post(func() { home.stageTries(tries) })
+	if len(retries) > 0 {
+		retryLoop := svc.waiters.retryLoop // needs no lock: set when the first client registered, and never changed
+		retryLoop.post(func() { retryLoop.stageRetries(retries) })
 	}
 }
 
-// ready appends tries for a line that has n elements now. Each try in flight counts for one element; the others are for clients that are not being
-// tried.
-func (w *waiters) ready(dst []try, id lineKey, n int) []try {
+// retriesFor appends retries for a queue that has n elements now. Each retry in flight counts for one element; the remaining elements go to clients without a retry in flight.
+func (w *waiters) retriesFor(dst []retry, id queueKey, n int) []retry {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	l := w.lines[id]
+	l := w.queues[id]
 	if l == nil {
 		return dst
 	}
-	for n -= l.tries; n > 0 && !l.large; {
+	for n -= l.retries; n > 0 && !l.hasLargeRetry; {
 		b := l.nextFor(n)
 		if b == nil {
 			break
 		}
-		dst = append(dst, w.beginTry(b, l, true))
-		n -= b.most
+		dst = append(dst, w.beginRetry(b, l, true))
+		n -= b.elementsMax
 	}
 	return dst
 }
 
-// waitTypes returns the types of keys on which a blocking command waits, or to which a write may add elements. Both depend on the command's group.
-// Generic commands such as RENAME may bring a key of any type.
+// waitTypes returns the types of keys on which a blocking command waits, or to which a write may add elements. Both depend on the command's group. Generic commands such as RENAME may create a key of any type.
 func waitTypes(e *entry) []mvcc.Type {
 	switch e.Group {
 	case "list":

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// These tests put a write exactly between two steps of a blocked command. They hold the only loop meanwhile, and write past it.
+// These tests put a write exactly between two steps of a blocked command. They block the only loop meanwhile, and write without going through it.
 
 // onLoop runs f on the first loop, and waits for it.
 func (n *testNode) onLoop(f func(l *loop)) {
@@ -20,7 +20,7 @@ func (n *testNode) onLoop(f func(l *loop)) {
 	<-done
 }
 
-// write returns when a command is applied that no session has sent, as if it came from another node.
+// write applies a command that no session has sent, as if it came from another node.
 func (n *testNode) write(t *testing.T, line string) {
 	t.Helper()
 	if err := n.writer.Await(0, bytes.Fields([]byte(line))...); err != nil {
@@ -31,23 +31,23 @@ func (n *testNode) write(t *testing.T, line string) {
 // TestEntryAsTheReaderBeginsToWait: the entry is applied when the read has found nothing, and the loop does not know that yet.
 func TestEntryAsTheReaderBeginsToWait(t *testing.T) {
 	n := startNode(t, "--io-threads", "1")
-	c := n.waiting(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "s", "$")[0]
+	c := n.blockClients(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "s", "$")[0]
 	n.onLoop(func(l *loop) {
 		for _, s := range l.sessions {
 			if b := s.blocked; b != nil {
-				b.look = look{busy: true, ran: true, empty: true}
+				b.keyRead = keyRead{inFlight: true, ran: true, empty: true}
 				n.write(t, "XADD s 1-1 f v")
-				b.hasLooked(resp.NullArray())
+				b.readDone(resp.NullArray())
 			}
 		}
 	})
 	c.gets("1-1")
 }
 
-// TestElementWhileTriedForAnotherKey: the try finds nothing, and the client then gets what came meanwhile.
-func TestElementWhileTriedForAnotherKey(t *testing.T) {
+// TestElementDuringRetryForAnotherKey: the retry finds nothing, and the client then gets what arrived meanwhile.
+func TestElementDuringRetryForAnotherKey(t *testing.T) {
 	n := startNode(t, "--io-threads", "1")
-	c := n.waiting(t, 1, "BLPOP", "a", "b", "0")[0]
+	c := n.blockClients(t, 1, "BLPOP", "a", "b", "0")[0]
 	n.onLoop(func(*loop) {
 		n.write(t, "RPUSH a gone")
 		n.write(t, "LPOP a")
@@ -56,11 +56,11 @@ func TestElementWhileTriedForAnotherKey(t *testing.T) {
 	c.gets(`["b" "v"]`)
 }
 
-// TestFirstClientStaysFirst: an element that comes while the first client is tried in vain is not for the second, and neither is one that comes later.
+// TestFirstClientStaysFirst: an element that arrives while the first client's retry is failing does not go to the second client, and neither does a later one.
 func TestFirstClientStaysFirst(t *testing.T) {
 	for _, meanwhile := range []bool{true, false} {
 		n := startNode(t, "--io-threads", "1")
-		all, w := n.waiting(t, 2, "BLPOP", "a", "0"), n.wire(t)
+		all, w := n.blockClients(t, 2, "BLPOP", "a", "0"), n.wire(t)
 		w.lines("PING")
 		w.gets("PONG")
 		push := func() {
@@ -86,12 +86,12 @@ func TestFirstClientStaysFirst(t *testing.T) {
 	}
 }
 
-// TestTooFewForTheFirstClient: they go to the next one, whether they were too few from the start or when the first was tried.
+// TestTooFewForTheFirstClient: the elements go to the next client, whether they were too few from the start or when the first was retried.
 func TestTooFewForTheFirstClient(t *testing.T) {
 	n := startNode(t, "--io-threads", "1")
-	n.waiting(t, 1, strings.Fields("BLMOVEM a b LEFT LEFT 0 EXACTLY 2 BULK")...)
+	n.blockClients(t, 1, strings.Fields("BLMOVEM a b LEFT LEFT 0 EXACTLY 2 BULK")...)
 	for _, lines := range [][]string{{"RPUSH a v"}, {"RPUSH a gone v", "LPOP a"}} {
-		next := n.waiting(t, 1, "BLPOP", "a", "0")[0]
+		next := n.blockClients(t, 1, "BLPOP", "a", "0")[0]
 		n.onLoop(func(*loop) {
 			for _, line := range lines {
 				n.write(t, line)
@@ -101,19 +101,19 @@ func TestTooFewForTheFirstClient(t *testing.T) {
 	}
 }
 
-// TestTryInVainKeepsTheSeat: the line has moved on to the second client while the first was tried. The first names its key twice, and counts once.
-func TestTryInVainKeepsTheSeat(t *testing.T) {
+// TestFailedRetryKeepsQueuePosition: the queue has advanced to the second client during the first one's retry. The first names its key twice, and counts once.
+func TestFailedRetryKeepsQueuePosition(t *testing.T) {
 	var w waiters
 	s := &Session{loop: &loop{}}
-	first := &waiter{s: s, keys: []string{"a", "a"}, least: 1, most: 1}
-	second := &waiter{s: s, keys: []string{"a"}, least: 1, most: 1}
-	w.list(first)
-	w.list(second)
-	id := first.lineOf("a")
+	first := &waiter{s: s, keys: []string{"a", "a"}, elementsMin: 1, elementsMax: 1}
+	second := &waiter{s: s, keys: []string{"a"}, elementsMin: 1, elementsMax: 1}
+	w.register(first)
+	w.register(second)
+	id := first.queueOf("a")
 	for range 2 {
-		if tries := w.ready(nil, id, 1); len(tries) != 1 || tries[0].b != first || w.lines[id].next() != second {
+		if tries := w.retriesFor(nil, id, 1); len(tries) != 1 || tries[0].b != first || w.queues[id].next() != second {
 			t.Fatalf("one element makes the tries %v, want one of the first client", tries)
 		}
-		w.list(first) // the try found nothing
+		w.register(first) // the retry found nothing
 	}
 }

@@ -13,33 +13,30 @@ import (
 
 // XREAD with BLOCK changes nothing, so it never enters the log. One new stream entry serves all clients that wait for the stream.
 //
-// The server first looks at the streams, with an ordinary read. If they have no new entry, the read lists the client among the waiters before it
-// releases the store's lock. So no write is missed: either the read sees it, or the write finds the client in the list. After such a write the server
-// looks again, at this node's own state. That needs no ReadIndex, since the write was committed after the client's request came.
+// The server first reads the streams with an ordinary read. If they have no new entry, the read registers the client before it releases the store's lock. So no write is missed: either the read sees the write, or the write finds the client registered. After such a write the server reads this node's own state again. That needs no ReadIndex, because the write was committed after the client's request arrived.
 //
-//	client   XREAD BLOCK 0 STREAMS s $ -- ReadIndex -- look: nothing, listed; $ is 5-1 ------------------ look: 6-0, reply
-//	apply                                                                    XADD s 6-0, wake -- post --^
+//	client   XREAD BLOCK 0 STREAMS s $ -- ReadIndex -- empty, registered; $ is 5-1 --- read 6-0, reply
+//	apply                                                    XADD s 6-0, wake -- post --^
 
-// look is the state of a waiting client's read of its keys. Only the client's loop uses it, except that the read itself sets ran and empty, perhaps on a
-// goroutine of the pool.
-type look struct {
-	busy  bool // the read is under way
-	again bool // the keys changed meanwhile, so another read must follow
-	ran   bool // the handler has run
-	empty bool // the handler found nothing
+// keyRead is the state of a waiting client's read of its keys. Only the client's loop uses it, except that the read itself sets ran and empty, possibly on the pool.
+type keyRead struct {
+	inFlight bool // the read has been queued and has not finished
+	repeat   bool // the keys changed meanwhile, so another read must follow
+	ran      bool // the handler has run
+	empty    bool // the handler found nothing
 }
 
 // blockRead runs a read that may wait. The session runs no other command until the reply.
 func (s *Session) blockRead(e *entry, args [][]byte) {
 	b := s.newWaiter(e, args)
-	b.reads, b.least, b.most, b.cache = true, 1, 1, s.keeps()
+	b.readOnly, b.elementsMin, b.elementsMax, b.cache = true, 1, 1, s.trackingCache()
 	b.read(false)
 }
 
-// read looks at the streams. If a write has woken the client, this node's own state is new enough. Otherwise it is a read like any other.
+// read reads the streams. If a write has woken the client, this node's own state is recent enough. Otherwise it is an ordinary read.
 func (b *waiter) read(woken bool) {
-	b.look = look{busy: true}
-	op := readOp{db: b.db, proto: b.proto, run: b.readStreams, then: b.hasLooked}
+	b.keyRead = keyRead{inFlight: true}
+	op := readOp{db: b.db, proto: b.proto, run: b.readStreams, onReply: b.readDone}
 	if woken {
 		b.s.loop.queueLocal(b.s, op)
 	} else {
@@ -47,12 +44,11 @@ func (b *waiter) read(woken bool) {
 	}
 }
 
-// readStreams runs the command, and lists the client among the waiters if there is nothing for it. It runs with the store's read lock held, on the loop or on
-// a goroutine of the pool.
+// readStreams runs the command, and registers the client if there is nothing for it. It runs with the store's read lock held, on the loop or on the pool.
 func (b *waiter) readStreams(view *keyspace.View) resp.Value {
 	var call command.ReadCall
 	call.Reset(b.args, view, b.proto)
-	call.Woken = b.waits
+	call.WasBlocked = b.blocked
 	if b.cache != nil {
 		b.s.svc.hub.caches.remember(b.cache, b.e.Spec, b.args)
 	}
@@ -60,43 +56,43 @@ func (b *waiter) readStreams(view *keyspace.View) resp.Value {
 	if view.Need() != 0 {
 		return v
 	}
-	b.look.ran, b.look.empty = true, v.IsNull()
-	if b.look.empty {
-		if b.args = call.Resolved(); view.Need() == 0 {
-			b.s.svc.waiters.list(b)
+	b.keyRead.ran, b.keyRead.empty = true, v.IsNull()
+	if b.keyRead.empty {
+		if b.args = call.ResolvedArgs(); view.Need() == 0 {
+			b.s.svc.waiters.register(b)
 		}
 	}
 	return v
 }
 
-// hasLooked gets the result of a read, on the client's loop. The store's lock may be held then, so a function posted to the loop handles the result.
-func (b *waiter) hasLooked(v resp.Value) bool {
+// readDone receives the result of a read, on the client's loop. The store's lock may still be held, so the result is handled by a function posted to the loop.
+func (b *waiter) readDone(v resp.Value) bool {
 	var reply []byte
-	if !b.look.ran || !b.look.empty {
+	if !b.keyRead.ran || !b.keyRead.empty {
 		reply = v.Append(nil, b.proto)
 	}
 	b.s.loop.post(func() {
-		b.look.busy = false
+		b.keyRead.inFlight = false
 		switch {
 		case b.done:
 		case reply != nil:
 			b.finish(reply, 0, false)
 		default:
-			b.rests()
+			b.keepWaiting()
 		}
 	})
 	return true
 }
 
-// wake makes all clients that wait to read a stream look again. If a client's read is under way, another one follows it.
-func (w *waiters) wake(id lineKey) {
+// wake makes all clients that wait to read a stream read it again. If a client's read is in flight, another one follows it.
+func (w *waiters) wake(id queueKey) {
 	for l, list := range w.byLoop(id) {
 		l.post(func() {
 			for _, b := range list {
 				switch {
 				case b.done:
-				case b.look.busy:
-					b.look.again = true
+				case b.keyRead.inFlight:
+					b.keyRead.repeat = true
 				default:
 					b.read(true)
 				}
@@ -105,16 +101,16 @@ func (w *waiters) wake(id lineKey) {
 	}
 }
 
-// byLoop returns the clients in a line by their loops, each list in the order of the line.
-func (w *waiters) byLoop(id lineKey) map[*loop][]*waiter {
+// byLoop returns the clients in a queue grouped by loop, each group in queue order.
+func (w *waiters) byLoop(id queueKey) map[*loop][]*waiter {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	l := w.lines[id]
+	l := w.queues[id]
 	if l == nil {
 		return nil
 	}
 	loops := map[*loop][]*waiter{}
-	for p := l.first; p != nil; p = p.after {
+	for p := l.first; p != nil; p = p.next {
 		loops[p.b.s.loop] = append(loops[p.b.s.loop], p.b)
 	}
 	return loops
@@ -126,8 +122,8 @@ var (
 	errGroupGone  = resp.Error("NOGROUP the consumer group this client was blocked on no longer exists")
 )
 
-// endLine answers the clients in a line with an error, since their stream or consumer group no longer exists.
-func (w *waiters) endLine(id lineKey, gone error) {
+// failQueue sends an error to the clients in a queue, because their stream or consumer group no longer exists.
+func (w *waiters) failQueue(id queueKey, gone error) {
 	text := errStreamGone
 	if errors.Is(gone, keyspace.ErrNoGroup) {
 		text = errGroupGone
@@ -135,59 +131,58 @@ func (w *waiters) endLine(id lineKey, gone error) {
 	for l, list := range w.byLoop(id) {
 		l.post(func() {
 			for _, b := range list {
-				b.end(text.Append(nil, b.proto), nil)
+				b.cancel(text.Append(nil, b.proto), nil)
 			}
 		})
 	}
 }
 
-// touchStreams touches the lines of a stream if the change may concern the clients in them. The caller holds w.mu.
+// touchStreams touches the queues of a stream if the change may concern their clients. The caller holds w.mu.
 func (w *waiters) touchStreams(c *mvcc.Change) {
-	entry := c.Kind == mvcc.ChangeElementPut && !c.Side && c.New.Type == mvcc.Stream
-	if !entry && c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete && !keyspace.EndsGroup(c) {
+	entry := c.Kind == mvcc.ChangeElementPut && !c.Meta && c.New.Type == mvcc.Stream
+	if !entry && c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete && !keyspace.DeletesGroup(c) {
 		return
 	}
-	for db := range w.dbs {
-		for _, id := range w.streams[lineKey{key: string(c.Key), db: db, typ: mvcc.Stream}] {
-			w.touch(w.lines[id])
+	for db := range w.queuesByDB {
+		for _, id := range w.streamQueues[queueKey{key: string(c.Key), db: db, typ: mvcc.Stream}] {
+			w.touch(w.queues[id])
 		}
 	}
 }
 
-// groupsAt returns the lines of a stream's consumer groups.
-func (w *waiters) groupsAt(id lineKey) (list []lineKey) {
+// groupQueues returns the queues of a stream's consumer groups.
+func (w *waiters) groupQueues(id queueKey) (list []queueKey) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, l := range w.streams[id] {
-		if !l.reads {
+	for _, l := range w.streamQueues[id] {
+		if !l.readOnly {
 			list = append(list, l)
 		}
 	}
 	return list
 }
 
-// lonelyMax is how long a node may know no leader before clients that wait for entries get an error. An election takes a fraction of this.
-const lonelyMax = 5 * time.Second
+// leaderlessMax is how long a node may be without a leader before clients that wait for entries get an error. An election takes a fraction of this.
+const leaderlessMax = 5 * time.Second
 
-// endLonelyReads answers clients that wait for entries if this node has been cut off from the group. The other members may take writes that this node
-// does not see. READONLY sessions keep waiting.
-func (svc *Service) endLonelyReads() {
+// failLeaderlessReads sends an error to clients that wait for entries if this node is cut off from the group. The other members may accept writes that this node does not see. READONLY sessions keep waiting.
+func (svc *Service) failLeaderlessReads() {
 	now := svc.mono()
-	svc.changes.Tidy(svc.clients.ids)
-	if svc.led == 0 || svc.replica.Leader().Known {
-		svc.led = now
+	svc.changes.PruneConsumers(svc.clients.ids)
+	if svc.leaderSeenAt == 0 || svc.replica.Leader().Known {
+		svc.leaderSeenAt = now
 	}
-	if now-svc.led > int64(lonelyMax) {
-		svc.waiters.endReads()
-		svc.endFollowers(commit.NoQuorum)
+	if now-svc.leaderSeenAt > int64(leaderlessMax) {
+		svc.waiters.failReads()
+		svc.failConsumers(commit.NoQuorum)
 	}
 }
 
-func (w *waiters) endReads() {
+func (w *waiters) failReads() {
 	w.mu.Lock()
-	var ids []lineKey
-	for id := range w.lines {
-		if id.reads {
+	var ids []queueKey
+	for id := range w.queues {
+		if id.readOnly {
 			ids = append(ids, id)
 		}
 	}
@@ -196,8 +191,8 @@ func (w *waiters) endReads() {
 		for l, list := range w.byLoop(id) {
 			l.post(func() {
 				for _, b := range list {
-					if !b.s.stale {
-						b.end(commit.NoQuorum.Append(nil, b.proto), nil)
+					if !b.s.staleReads {
+						b.cancel(commit.NoQuorum.Append(nil, b.proto), nil)
 					}
 				}
 			})

@@ -11,13 +11,13 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// untilBlocked returns when so many clients are blocked.
+// untilBlocked returns when want clients are blocked.
 func (n *testNode) untilBlocked(t *testing.T, want int64) {
 	t.Helper()
 	c := n.wire(t)
 	defer c.Close()
 	line := fmt.Sprintf("blocked_clients:%d\r\n", want)
-	for end := time.Now().Add(talk.Patience); ; {
+	for end := time.Now().Add(talk.Timeout); ; {
 		r, err := c.Do("INFO", "clients")
 		if err != nil {
 			t.Fatal(err)
@@ -31,8 +31,8 @@ func (n *testNode) untilBlocked(t *testing.T, want int64) {
 	}
 }
 
-// waiting are clients that send the same command, one after the other, so that they are blocked in this order.
-func (n *testNode) waiting(t *testing.T, count int, command ...string) (list []*wireClient) {
+// blockClients returns clients that have sent the same command one after the other, so that they are blocked in this order.
+func (n *testNode) blockClients(t *testing.T, count int, command ...string) (list []*wireClient) {
 	t.Helper()
 	before := n.waiters.blocked.Load()
 	for i := range count {
@@ -44,19 +44,19 @@ func (n *testNode) waiting(t *testing.T, count int, command ...string) (list []*
 	return list
 }
 
-// nobodyLeft fails unless the node has forgotten all clients that waited.
-func (n *testNode) nobodyLeft(t *testing.T) {
+// wantNoWaiters fails unless the node has forgotten all clients that waited.
+func (n *testNode) wantNoWaiters(t *testing.T) {
 	t.Helper()
 	n.untilBlocked(t, 0)
 	w := &n.waiters
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.listed.Load() != 0 || len(w.lines) != 0 || len(w.dbs) != 0 {
-		t.Errorf("%d clients wait in %d lines of %d databases, and nobody is blocked", w.listed.Load(), len(w.lines), len(w.dbs))
+	if w.registered.Load() != 0 || len(w.queues) != 0 || len(w.queuesByDB) != 0 {
+		t.Errorf("%d clients wait in %d lines of %d databases, and nobody is blocked", w.registered.Load(), len(w.queues), len(w.queuesByDB))
 	}
 }
 
-// TestBlockedRelease is what each command answers when something comes, and when nothing does, in both protocols.
+// TestBlockedRelease checks each command's reply when an element arrives and when none does, in both protocols.
 func TestBlockedRelease(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -79,15 +79,15 @@ func TestBlockedRelease(t *testing.T) {
 				want, null = test.reply3, test.timeout3
 			}
 			w.Send(strings.Fields(test.command)...)
-			w.Hears(null)
+			w.Expect(null)
 			w.Send(strings.Fields(strings.Replace(test.command, "0.02", "0", 1))...)
 			n.untilBlocked(t, 1)
-			c.Say(test.write)
+			c.Run(test.write)
 			if got := w.Next(); got != want {
 				t.Errorf("%s in RESP%s = %q, want %q", test.command, hello, got, want)
 			}
 			c.Want("FLUSHALL", "OK")
-			n.nobodyLeft(t)
+			n.wantNoWaiters(t)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestBlockedInOrder(t *testing.T) {
 	}
 	n := startNode(t)
 	for name, do := range push {
-		list := n.waiting(t, clients, "BLPOP", "x", "0")
+		list := n.blockClients(t, clients, "BLPOP", "x", "0")
 		p := n.wire(t)
 		do(p)
 		if err := p.Flush(); err != nil {
@@ -127,23 +127,23 @@ func TestBlockedInOrder(t *testing.T) {
 				t.Errorf("%s: client %d got %q, want %q", name, i, got, want)
 			}
 		}
-		n.nobodyLeft(t)
+		n.wantNoWaiters(t)
 	}
-	list := n.waiting(t, clients, "BLPOP", "x", "0")
+	list := n.blockClients(t, clients, "BLPOP", "x", "0")
 	p := n.wire(t)
 	for i, c := range list {
 		p.Send("RPUSH", "x", strconv.Itoa(i))
 		p.Want(": 1")
-		c.Hears(fmt.Sprintf("* x %d", i))
+		c.Expect(fmt.Sprintf("* x %d", i))
 	}
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 }
 
 // TestBlockedBeforePop has a push and a pop in one pipeline: a waiting client is served between them.
 func TestBlockedBeforePop(t *testing.T) {
 	n := startNode(t)
 	for range 50 {
-		w := n.waiting(t, 1, "BLPOP", "x", "0")[0]
+		w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
 		p := n.wire(t)
 		p.Append("RPUSH", "x", "a")
 		p.Append("LPOP", "x")
@@ -153,19 +153,19 @@ func TestBlockedBeforePop(t *testing.T) {
 		if err := p.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		p.Hears(": 1", "$ ", ": 2", "$ b", "$ c")
-		w.Hears("* x a")
+		p.Expect(": 1", "$ ", ": 2", "$ b", "$ c")
+		w.Expect("* x a")
 	}
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 }
 
 // TestBlockedChain moves an element along clients that wait for one another's destination.
 func TestBlockedChain(t *testing.T) {
 	n := startNode(t)
-	a := n.waiting(t, 1, "BLMOVE", "a", "b", "LEFT", "LEFT", "0")[0]
-	b := n.waiting(t, 1, "BRPOPLPUSH", "b", "c", "0")[0]
-	c := n.waiting(t, 1, "BLPOP", "c", "0")[0]
-	round := n.waiting(t, 3, "BLMOVE", "r", "r", "LEFT", "LEFT", "0")
+	a := n.blockClients(t, 1, "BLMOVE", "a", "b", "LEFT", "LEFT", "0")[0]
+	b := n.blockClients(t, 1, "BRPOPLPUSH", "b", "c", "0")[0]
+	c := n.blockClients(t, 1, "BLPOP", "c", "0")[0]
+	round := n.blockClients(t, 3, "BLMOVE", "r", "r", "LEFT", "LEFT", "0")
 	p := n.wire(t)
 	p.Append("RPUSH", "a", "x")
 	p.Append("EXISTS", "a", "b", "c")
@@ -174,55 +174,55 @@ func TestBlockedChain(t *testing.T) {
 	if err := p.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	p.Hears(": 1", ": 0", ": 1", "* y")
-	a.Hears("$ x")
-	b.Hears("$ x")
-	c.Hears("* c x")
+	p.Expect(": 1", ": 0", ": 1", "* y")
+	a.Expect("$ x")
+	b.Expect("$ x")
+	c.Expect("* c x")
 	for _, r := range round {
-		r.Hears("$ y")
+		r.Expect("$ y")
 	}
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 }
 
 // TestBlockedForSeveral: a client that waits for a number of items lets others pass while there are fewer, and is served first once there are enough.
 func TestBlockedForSeveral(t *testing.T) {
 	n := startNode(t)
-	three := n.waiting(t, 1, "BLMOVEM", "a", "b", "LEFT", "RIGHT", "0", "EXACTLY", "3", "BULK")[0]
-	one := n.waiting(t, 1, "BLPOP", "a", "0")[0]
+	three := n.blockClients(t, 1, "BLMOVEM", "a", "b", "LEFT", "RIGHT", "0", "EXACTLY", "3", "BULK")[0]
+	one := n.blockClients(t, 1, "BLPOP", "a", "0")[0]
 	p := n.wire(t)
 	push := func(items ...string) {
 		t.Helper()
 		p.Send(append([]string{"RPUSH", "a"}, items...)...)
-		p.Hears(fmt.Sprint(": ", len(items)))
+		p.Expect(fmt.Sprint(": ", len(items)))
 	}
 	push("1")
-	one.Hears("* a 1") // from another batch, as the first might have been served
+	one.Expect("* a 1") // from another batch, as the first might have been served
 	push("2", "3")
 	p.Send("RPUSH", "a", "4", "5")
-	p.Hears(": 4")
-	three.Hears("* 2 3 4")
+	p.Expect(": 4")
+	three.Expect("* 2 3 4")
 	p.Send("LRANGE", "a", "0", "-1")
-	p.Hears("* 5")
+	p.Expect("* 5")
 
 	p.Send("DEL", "a", "b")
-	p.Hears(": 2")
-	some := n.waiting(t, 2, "BLMOVEM", "a", "b", "LEFT", "RIGHT", "0", "COUNT", "2", "OBO")
-	behind := n.waiting(t, 1, "BLPOP", "b", "0")[0]
+	p.Expect(": 2")
+	some := n.blockClients(t, 2, "BLMOVEM", "a", "b", "LEFT", "RIGHT", "0", "COUNT", "2", "OBO")
+	behind := n.blockClients(t, 1, "BLPOP", "b", "0")[0]
 	push("1", "2", "3")
-	some[0].Hears("* 1 2")
-	some[1].Hears("* 3")
-	behind.Hears("* b 1")
+	some[0].Expect("* 1 2")
+	some[1].Expect("* 3")
+	behind.Expect("* b 1")
 	p.Send("LRANGE", "b", "0", "-1")
-	p.Hears("* 2 3")
-	n.nobodyLeft(t)
+	p.Expect("* 2 3")
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedWakeUps is every other way in which a key may come to hold something.
+// TestBlockedWakeUps covers every other way in which a key can get elements.
 func TestBlockedWakeUps(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("RPUSH src 1", "(integer) 1")
-	dump := c.Say("DUMP src")
+	dump := c.Run("DUMP src")
 	c.Want("FLUSHALL", "OK")
 	for _, test := range []struct{ blocked, reply, writes string }{
 		{"BLPOP x 0", "* x 1", "RPUSH y 1|RENAME y x"},
@@ -245,57 +245,57 @@ func TestBlockedWakeUps(t *testing.T) {
 		{"BZPOPMIN x 0", "* x m 1", "RPUSH x 1|DEL x|ZADD x NX 1 m"},
 		{"BLMOVE x d LEFT LEFT 0", "- WRONGTYPE Operation against a key holding the wrong kind of value", "SET d s|RPUSH x 1"},
 	} {
-		w := n.waiting(t, 1, strings.Fields(test.blocked)...)[0]
+		w := n.blockClients(t, 1, strings.Fields(test.blocked)...)[0]
 		for _, line := range strings.Split(test.writes, "|") {
-			c.Say(line)
+			c.Run(line)
 		}
 		if got := w.Next(); got != test.reply {
 			t.Errorf("%s behind %s = %q, want %q", test.blocked, test.writes, got, test.reply)
 		}
 		c.Want("FLUSHALL", "OK")
-		n.nobodyLeft(t)
+		n.wantNoWaiters(t)
 	}
 }
 
-// TestBlockedHandsOn: a client that cannot take what came leaves it to the next.
-func TestBlockedHandsOn(t *testing.T) {
+// TestBlockedPassesElementOn: a client that cannot take what came leaves it to the next.
+func TestBlockedPassesElementOn(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SET d s", "OK")
-	bad := n.waiting(t, 1, "BLMOVE", "x", "d", "LEFT", "LEFT", "0")[0]
-	good := n.waiting(t, 1, "BLPOP", "x", "0")[0]
+	bad := n.blockClients(t, 1, "BLMOVE", "x", "d", "LEFT", "LEFT", "0")[0]
+	good := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
 	c.Want("RPUSH x 1", "(integer) 1")
-	bad.Hears("- WRONGTYPE Operation against a key holding the wrong kind of value")
-	good.Hears("* x 1")
-	n.nobodyLeft(t)
+	bad.Expect("- WRONGTYPE Operation against a key holding the wrong kind of value")
+	good.Expect("* x 1")
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedElsewhere: keys of the same name in another database, or of another type, serve nobody, and hide nobody.
+// TestBlockedElsewhere: keys of the same name in another database, or of another type, neither serve nor obstruct a waiting client.
 func TestBlockedElsewhere(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	lists := n.waiting(t, 5, "BLPOP", "x", "0")
-	sets := n.waiting(t, 1, "BZPOPMIN", "x", "0")
+	lists := n.blockClients(t, 5, "BLPOP", "x", "0")
+	sets := n.blockClients(t, 1, "BZPOPMIN", "x", "0")
 	other := n.wire(t)
 	other.Send("SELECT", "7")
-	other.Hears("+ OK")
+	other.Expect("+ OK")
 	other.Send("BLPOP", "x", "0")
 	n.untilBlocked(t, 7)
 	c.Want("SELECT 7", "OK")
 	c.Want("RPUSH y 1", "(integer) 1")
 	c.Want("RENAME y x", "OK")
-	other.Hears("* x 1")
+	other.Expect("* x 1")
 	c.Want("SELECT 0", "OK")
 	c.Want("ZADD x 1 m", "(integer) 1")
-	sets[0].Hears("* x m 1")
+	sets[0].Expect("* x m 1")
 	c.Want("RPUSH x 1 2 3 4 5", "(integer) 5")
 	for i, l := range lists {
-		l.Hears(fmt.Sprintf("* x %d", i+1))
+		l.Expect(fmt.Sprintf("* x %d", i+1))
 	}
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedEnds is every way in which waiting ends without an element, and that what comes later is not popped.
+// TestBlockedEnds covers every way in which a wait ends without an element, and checks that later elements are not popped.
 func TestBlockedEnds(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -321,28 +321,28 @@ func TestBlockedEnds(t *testing.T) {
 		c.Contains("CLIENT LIST ID "+own, "flags=b ", "cmd=blpop")
 		c.Want(fmt.Sprintf(test.how, own), "(integer) 1")
 		if test.reply != "" {
-			w.Hears(test.reply)
+			w.Expect(test.reply)
 			c.Want(fmt.Sprintf(test.how, own), "(integer) 0")
 		}
-		n.nobodyLeft(t)
+		n.wantNoWaiters(t)
 	}
 	w := n.wire(t)
 	w.Send("BLPOP", "x", "0")
 	n.untilBlocked(t, 1)
 	w.Close()
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 	w = n.wire(t)
 	w.Send("BLPOP", "x", "0")
 	n.untilBlocked(t, 1)
-	w.Send("QUIT") // is not looked at before the answer
+	w.Send("QUIT") // is not parsed before the reply
 	c.Want("RPUSH x 1 2", "(integer) 2")
-	w.Hears("* x 1", "+ OK")
+	w.Expect("* x 1", "+ OK")
 	c.Want("LRANGE x 0 -1", `1) "2"`)
 	c.Contains("INFO errorstats", "errorstat_UNBLOCKED:count=1")
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedTimeout holds timeouts to 50 ms, while other clients write to the key in vain.
+// TestBlockedTimeout checks that timeouts are accurate to 50 ms, while other clients write to the key without serving it.
 func TestBlockedTimeout(t *testing.T) {
 	n := startNode(t)
 	w, p := n.wire(t), n.wire(t)
@@ -365,30 +365,30 @@ func TestBlockedTimeout(t *testing.T) {
 		}
 	}()
 	for _, timeout := range []time.Duration{10 * time.Millisecond, 120 * time.Millisecond, 300 * time.Millisecond} {
-		late := time.Hour
+		delay := time.Hour
 		for range 5 { // the best counts: the machine may be busy with other things
 			start := time.Now()
 			w.Send("BLPOP", "x", fmt.Sprint(timeout.Seconds()))
-			w.Hears("* ")
+			w.Expect("* ")
 			took := time.Since(start)
 			if took < timeout {
 				t.Errorf("a timeout of %v came after %v", timeout, took)
 			}
-			if late = min(late, took-timeout); late <= 50*time.Millisecond {
+			if delay = min(delay, took-timeout); delay <= 50*time.Millisecond {
 				break
 			}
 		}
-		if late > 50*time.Millisecond {
-			t.Errorf("a timeout of %v came %v late", timeout, late)
+		if delay > 50*time.Millisecond {
+			t.Errorf("a timeout of %v came %v late", timeout, delay)
 		}
 	}
 	close(stop)
 	<-stopped
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedNot is where these commands do not wait.
-func TestBlockedNot(t *testing.T) {
+// TestWhereCommandsDoNotBlock covers the contexts in which these commands do not wait.
+func TestWhereCommandsDoNotBlock(t *testing.T) {
 	n := startNode(t)
 	w := n.wire(t)
 	w.Send("MULTI")
@@ -398,18 +398,18 @@ func TestBlockedNot(t *testing.T) {
 	w.Send("RPUSH", "x", "1")
 	w.Send("BRPOP", "x", "0")
 	w.Send("EXEC")
-	w.Hears("+ OK", "+ QUEUED", "+ QUEUED", "+ QUEUED", "+ QUEUED", "+ QUEUED")
+	w.Expect("+ OK", "+ QUEUED", "+ QUEUED", "+ QUEUED", "+ QUEUED", "+ QUEUED")
 	r, err := w.Read()
 	if err != nil || len(r.Elems) != 5 || !r.Elems[0].Nil || !r.Elems[1].Nil || !r.Elems[2].Nil || len(r.Elems[4].Elems) != 2 {
 		t.Errorf("EXEC = %v, %v", r, err)
 	}
 	w.Send("BLPOP", "x", "-1")
 	w.Send("BLPOP", "x", "never")
-	w.Hears("- ERR timeout is negative", "- ERR timeout is not a float or out of range")
-	n.nobodyLeft(t)
+	w.Expect("- ERR timeout is negative", "- ERR timeout is not a float or out of range")
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedPipeline runs what a blocked client sent behind its command when it is served, and has CLIENT REPLY hold its reply back.
+// TestBlockedPipeline: commands sent after a blocking one run when it is served, and CLIENT REPLY suppresses its reply.
 func TestBlockedPipeline(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
@@ -425,50 +425,50 @@ func TestBlockedPipeline(t *testing.T) {
 	n.untilBlocked(t, 1)
 	c.Want("RPUSH x 2", "(integer) 1")
 	c.Want("RPUSH x 3", "(integer) 1")
-	w.Hears("+ OK", "+ OK", "* x 2", "$ 1", "+ OK")
-	n.nobodyLeft(t)
+	w.Expect("+ OK", "+ OK", "* x 2", "$ 1", "+ OK")
+	n.wantNoWaiters(t)
 }
 
 // TestBlockedPause: a waiting client is served when the writes that a pause holds back are carried out.
 func TestBlockedPause(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	w := n.waiting(t, 1, "BLPOP", "x", "0")[0]
+	w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
 	c.Want("CLIENT PAUSE 100000 WRITE", "OK")
 	p := n.wire(t)
 	p.Send("RPUSH", "x", "1")
 	c.Want("CLIENT UNPAUSE", "OK")
-	p.Hears(": 1")
-	w.Hears("* x 1")
-	n.nobodyLeft(t)
+	p.Expect(": 1")
+	w.Expect("* x 1")
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedIsNoWork: the time that a client waits is neither the command's nor in the slow log.
+// TestBlockedIsNoWork: the time that a client waits counts neither toward the command's duration nor for the slow log.
 func TestBlockedIsNoWork(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("CONFIG SET slowlog-log-slower-than 100000", "OK")
 	w := n.wire(t)
 	w.Send("BLPOP", "x", "0.2")
-	w.Hears("* ")
+	w.Expect("* ")
 	c.Want("SLOWLOG LEN", "(integer) 0")
 	c.Contains("INFO commandstats", "cmdstat_blpop:calls=1,")
 }
 
-// TestBlockedIsNotIdle: timeout closes clients that say nothing, and not those that wait.
+// TestBlockedIsNotIdle: timeout closes idle clients, but not blocked ones.
 func TestBlockedIsNotIdle(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--timeout", "1")
-	w := n.waiting(t, 1, "BLPOP", "x", "0")[0]
+	w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
 	idle := n.wire(t)
 	if r, err := idle.Read(); err == nil {
 		t.Fatalf("an idle client got %v", r)
 	}
 	p := n.wire(t)
 	p.Send("RPUSH", "x", "1")
-	w.Hears("* x 1")
+	w.Expect("* x 1")
 	w.Send("PING")
-	w.Hears("+ PONG")
+	w.Expect("+ PONG")
 }
 
 // TestBlockedMany has thousands of clients wait for one key, one of them served, and all of them gone at once.
@@ -492,21 +492,21 @@ func TestBlockedMany(t *testing.T) {
 	for _, w := range list {
 		w.Close()
 	}
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 	keys := []string{"BLPOP"}
 	for i := range 5000 {
 		keys = append(keys, "k"+strconv.Itoa(i))
 	}
-	w := n.waiting(t, 1, append(keys, "0")...)[0]
+	w := n.blockClients(t, 1, append(keys, "0")...)[0]
 	c.Want("RPUSH k4711 1", "(integer) 1")
-	w.Hears("* k4711 1")
-	n.nobodyLeft(t)
+	w.Expect("* k4711 1")
+	n.wantNoWaiters(t)
 }
 
-// TestBlockedShutdown: waiting clients do not hold up the end of the node.
+// TestBlockedShutdown: waiting clients do not delay shutdown.
 func TestBlockedShutdown(t *testing.T) {
 	n := startNode(t)
-	w := n.waiting(t, 1, "BLPOP", "x", "0")[0]
+	w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
 	start := time.Now()
 	if err := n.Close(); err != nil {
 		t.Error(err)
@@ -519,23 +519,23 @@ func TestBlockedShutdown(t *testing.T) {
 	}
 }
 
-// TestLineOrder holds the lines against a list that is searched from its front.
-func TestLineOrder(t *testing.T) {
+// TestWaitQueueOrder compares the queues with a list that is searched linearly.
+func TestWaitQueueOrder(t *testing.T) {
 	w := &waiters{}
-	one, both := lineKey{key: "a", typ: mvcc.List}, lineKey{key: "b", typ: mvcc.List}
+	one, both := queueKey{key: "a", typ: mvcc.List}, queueKey{key: "b", typ: mvcc.List}
 	var all []*waiter
 	s := &Session{loop: &loop{}}
 	for i := range 100 {
-		b := &waiter{s: s, typ: mvcc.List, most: 1, keys: []string{"a"}}
+		b := &waiter{s: s, typ: mvcc.List, elementsMax: 1, keys: []string{"a"}}
 		if i%3 == 0 {
 			b.keys = []string{"b", "a", "b"}
 		}
-		w.list(b)
+		w.register(b)
 		all = append(all, b)
 	}
-	first := func(id lineKey) *waiter {
+	first := func(id queueKey) *waiter {
 		for _, b := range all {
-			if !b.gone && !b.trying && !b.leaving && (id == one || len(b.keys) > 1) {
+			if !b.unregistered && !b.retrying && !b.canceling && (id == one || len(b.keys) > 1) {
 				return b
 			}
 		}
@@ -548,11 +548,11 @@ func TestLineOrder(t *testing.T) {
 		switch rnd >> 60 {
 		case 0:
 			if len(all) > 20 {
-				w.drop(b)
+				w.unregister(b)
 			}
 		case 1, 2, 3, 4, 5, 6, 7:
-			if b.trying {
-				w.list(b)
+			if b.retrying {
+				w.register(b)
 			}
 		default:
 			id := one
@@ -560,16 +560,16 @@ func TestLineOrder(t *testing.T) {
 				id = both
 			}
 			want := first(id)
-			got := w.takeBehind(nil, id, 1, 1)
+			got := w.retriesAfterWrite(nil, id, 1, 1)
 			if want == nil && len(got) > 0 || want != nil && (len(got) != 1 || got[0].b != want) {
 				t.Fatalf("took %v, want %v", got, want)
 			}
 		}
 	}
 	for _, b := range all {
-		w.drop(b)
+		w.unregister(b)
 	}
-	if len(w.lines) != 0 || len(w.dbs) != 0 || w.any() {
-		t.Errorf("%d lines are left", len(w.lines))
+	if len(w.queues) != 0 || len(w.queuesByDB) != 0 || w.any() {
+		t.Errorf("%d lines are left", len(w.queues))
 	}
 }

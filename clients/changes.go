@@ -10,12 +10,11 @@ import (
 	"github.com/redoubt-db/redoubt/watch"
 )
 
-// The log of changes is read like a stream, with XREAD, XRANGE, XREVRANGE, XLEN and XINFO STREAM. It is not a key, so for it these commands have
-// separate entries, which run off the event loops and beside apply. Commands that would write to it are refused.
+// The change feed is read like a stream, with XREAD, XRANGE, XREVRANGE, XLEN and XINFO STREAM. It is not a key, so these commands have separate entries for it, which run off the event loops and concurrently with apply. Commands that would write to it are refused.
 
-// changeReads maps commands on streams to their functions for the log of changes. Commands that are missing here are refused as writes.
-var changeReads = map[string]run{
-	"xread":          readChangeLog,
+// feedHandlers maps stream commands to their handlers for the change feed. Commands that are missing here are refused as writes.
+var feedHandlers = map[string]run{
+	"xread":          readChangeFeed,
 	"xrange":         func(s *Session, args [][]byte) resp.Value { return rangeOfChanges(s, args, false) },
 	"xrevrange":      func(s *Session, args [][]byte) resp.Value { return rangeOfChanges(s, args, true) },
 	"xlen":           countChanges,
@@ -34,23 +33,23 @@ var (
 	errChangesMixed   = resp.Error("ERR __changes__ and streams cannot be read in one call")
 )
 
-// changesForm returns the entry that runs a command for the log of changes, or nil if the command does not take a stream.
-func changesForm(spec *command.Spec, e *entry) *entry {
+// feedForm returns the entry that runs a command on the change feed, or nil if the command does not take a stream.
+func feedForm(spec *command.Spec, e *entry) *entry {
 	if spec.Group != "stream" || len(spec.Sub) > 0 || spec.Keys.None() {
 		return nil
 	}
 	own := *spec
-	own.Read, own.Write, own.Keys = nil, nil, command.Keys{} // the log is not a key
+	own.Read, own.Write, own.Keys = nil, nil, command.Keys{} // the feed is not a key
 	own.Flags |= command.NoMulti
-	r := changeReads[e.name]
+	r := feedHandlers[e.name]
 	if r == nil {
 		r = func(*Session, [][]byte) resp.Value { return errChangesWritten }
 	}
-	return &entry{Spec: &own, name: e.name, stats: e.stats, kind: e.kind, run: r}
+	return &entry{Spec: &own, name: e.name, stats: e.stats, kindBit: e.kindBit, run: r}
 }
 
-// ofChanges reports whether the arguments of a command on streams name the log of changes.
-func (e *entry) ofChanges(args [][]byte) bool {
+// namesFeed reports whether the arguments of a stream command name the change feed.
+func (e *entry) namesFeed(args [][]byte) bool {
 	if first := e.Keys.First; first > 0 {
 		return first < len(args) && watch.IsName(args[first])
 	}
@@ -62,37 +61,35 @@ func (e *entry) ofChanges(args [][]byte) bool {
 
 func refuseChangeGroup(*Session, [][]byte) resp.Value { return errChangesGroup }
 
-// afterIndex replies with the result of work, which runs on the pool as soon as this node has applied every write that was acknowledged before the
-// call. A READONLY session does not wait for these writes.
-func (s *Session) afterIndex(work func() resp.Value) resp.Value {
-	s.wait()
-	s.askIndex(func(err error) {
+// afterReadIndex replies with the result of work, which runs on the pool as soon as this node has applied every write that was acknowledged before the call. A READONLY session does not wait for these writes.
+func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
+	s.suspend()
+	s.requestReadIndex(func(err error) {
 		if err != nil {
 			s.answer(commit.NoQuorum)
 			return
 		}
 		s.svc.pool.Run(func() {
-			v, broken := s.guardedElsewhere(work)
+			v, panicked := s.callRecovering(work)
 			s.answer(v)
-			if broken {
-				s.loop.post(s.endBehindReplies)
+			if panicked {
+				s.loop.post(s.closeAfterReplies)
 			}
 		})
 	})
 	return resp.None
 }
 
-func (s *Session) askIndex(then func(error)) {
-	if s.stale {
+func (s *Session) requestReadIndex(then func(error)) {
+	if s.staleReads {
 		then(nil)
 		return
 	}
 	s.svc.replica.ReadIndex(then)
 }
 
-// readableName parses the name of the log of changes, as a client wrote it. fault is an error reply if the name is wrong, or if the user may not read
-// all keys that the name covers.
-func (s *Session) readableName(args [][]byte, text []byte) (name watch.Name, fault resp.Value) {
+// readableName parses the name of the change feed as a client wrote it. errReply is set if the name is invalid, or if the user may not read all keys that the name covers.
+func (s *Session) readableName(args [][]byte, text []byte) (name watch.Name, errReply resp.Value) {
 	name, ok := watch.Parse(text)
 	switch {
 	case !ok:
@@ -103,21 +100,21 @@ func (s *Session) readableName(args [][]byte, text []byte) (name watch.Name, fau
 	return name, resp.None
 }
 
-// rangeOfChanges is XRANGE, or XREVRANGE if down is set.
-func rangeOfChanges(s *Session, args [][]byte, down bool) resp.Value {
-	asked, err := command.ReadRange(args, down)
+// rangeOfChanges is XRANGE, or XREVRANGE if reverse is set.
+func rangeOfChanges(s *Session, args [][]byte, reverse bool) resp.Value {
+	query, err := command.ParseXRange(args, reverse)
 	if err != nil {
 		return command.ErrorReply(err)
 	}
-	name, fault := s.readableName(args, bytes.Clone(args[1]))
-	if !fault.IsNone() {
-		return fault
+	name, errReply := s.readableName(args, bytes.Clone(args[1]))
+	if !errReply.IsNone() {
+		return errReply
 	}
-	if asked.Count == 0 {
+	if query.Count == 0 {
 		return resp.NullArray()
 	}
-	return s.afterIndex(func() resp.Value {
-		found, err := s.svc.changes.Between(name, asked, down)
+	return s.afterReadIndex(func() resp.Value {
+		found, err := s.svc.changes.Between(name, query, reverse)
 		if err != nil {
 			return command.ErrorReply(err)
 		}
@@ -130,7 +127,7 @@ func countChanges(s *Session, args [][]byte) resp.Value {
 	if _, ok := watch.Parse(args[1]); !ok {
 		return errChangesName
 	}
-	return s.afterIndex(func() resp.Value {
+	return s.afterReadIndex(func() resp.Value {
 		now, compacted := s.svc.changes.Revisions()
 		return resp.Int(int64(now - compacted))
 	})
@@ -138,20 +135,20 @@ func countChanges(s *Session, args [][]byte) resp.Value {
 
 // describeChanges is XINFO STREAM.
 func describeChanges(s *Session, args [][]byte) resp.Value {
-	name, fault := s.readableName(args, bytes.Clone(args[2]))
-	if !fault.IsNone() {
-		return fault
+	name, errReply := s.readableName(args, bytes.Clone(args[2]))
+	if !errReply.IsNone() {
+		return errReply
 	}
 	proto := s.proto
-	return s.afterIndex(func() resp.Value {
+	return s.afterReadIndex(func() resp.Value {
 		now, compacted := s.svc.changes.Revisions()
 		last, err := s.svc.changes.Last(now)
 		if err != nil {
 			return command.ErrorReply(err)
 		}
-		var edges [2]*watch.Found
+		var edges [2]*watch.Entries
 		for i := range edges {
-			if edges[i], err = s.svc.changes.Between(name, command.RangeAsked{To: watch.BehindAll(now), Count: 1}, i == 1); err != nil {
+			if edges[i], err = s.svc.changes.Between(name, command.XRangeArgs{To: watch.EndOf(now), Count: 1}, i == 1); err != nil {
 				return command.ErrorReply(err)
 			}
 		}

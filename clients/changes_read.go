@@ -9,35 +9,35 @@ import (
 	"github.com/redoubt-db/redoubt/watch"
 )
 
-// changeFollower is a client that reads the log of changes with XREAD.
-type changeFollower struct {
+// feedConsumer is a client that reads the change feed with XREAD.
+type feedConsumer struct {
 	s *Session
 	b *waiter // nil without BLOCK
-	q *watch.Question
+	q *watch.Request
 }
 
 // ID returns the id of the client.
-func (f *changeFollower) ID() uint64 { return f.s.info.id }
+func (f *feedConsumer) ID() uint64 { return f.s.info.id }
 
-// newChangeLog returns the log of changes for this node's clients.
-func (svc *Service) newChangeLog() *watch.Log {
-	return watch.NewLog(watch.Options{
-		Beside: func(read func(*keyspace.Space) error) error { return svc.machine.Beside(read) }, ReplyMax: svc.replyMax, Mono: svc.mono,
-		Changes: svc.writer.Changes, Run: func(work func()) { svc.pool.Run(work) }, Answer: answerFollowers,
+// newChangeFeed returns the change feed for this node's clients.
+func (svc *Service) newChangeFeed() *watch.Feed {
+	return watch.NewFeed(watch.Options{
+		WithSpace: func(read func(*keyspace.Space) error) error { return svc.machine.WithSpace(read) }, ReplyMax: svc.replyMax, Mono: svc.mono,
+		Changes: svc.writer.Changes, Run: func(work func()) { svc.pool.Run(work) }, SendReplies: answerConsumers,
 	})
 }
 
-// answerFollowers sends replies to waiting clients. Each loop gets the replies to all of its clients in one function.
-func answerFollowers(list []watch.Answer) {
-	byLoop := map[*loop][]watch.Answer{}
+// answerConsumers sends replies to waiting clients. Each loop gets the replies for all of its clients in one posted function.
+func answerConsumers(list []watch.Response) {
+	byLoop := map[*loop][]watch.Response{}
 	for _, a := range list {
-		l := a.To.Client().(*changeFollower).s.loop
+		l := a.To.Client().(*feedConsumer).s.loop
 		byLoop[l] = append(byLoop[l], a)
 	}
 	for l, part := range byLoop {
 		l.post(func() {
 			for _, a := range part {
-				if b := a.To.Client().(*changeFollower).b; !b.done {
+				if b := a.To.Client().(*feedConsumer).b; !b.done {
 					b.finish(a.Reply, 0, false)
 				}
 			}
@@ -45,45 +45,45 @@ func answerFollowers(list []watch.Answer) {
 	}
 }
 
-// endFollowers replies with the error why to all clients that wait for changes, since the node has been cut off. READONLY sessions wait on.
-func (svc *Service) endFollowers(why resp.Value) {
+// failConsumers sends errReply to all clients that wait for changes, because the node is cut off. READONLY sessions keep waiting.
+func (svc *Service) failConsumers(errReply resp.Value) {
 	for _, q := range svc.changes.Waiting() {
-		f := q.Client().(*changeFollower)
+		f := q.Client().(*feedConsumer)
 		f.s.loop.post(func() {
-			if !f.s.stale {
-				f.b.end(why.Append(nil, f.b.proto), nil)
+			if !f.s.staleReads {
+				f.b.cancel(errReply.Append(nil, f.b.proto), nil)
 			}
 		})
 	}
 }
 
-// readChangeLog is XREAD of the log of changes.
-func readChangeLog(s *Session, args [][]byte) resp.Value {
+// readChangeFeed is XREAD on the change feed.
+func readChangeFeed(s *Session, args [][]byte) resp.Value {
 	args = argv.Clone(args)
-	asked, err := command.ReadStreams(args)
+	query, err := command.ParseXRead(args)
 	if err != nil {
 		return command.ErrorReply(err)
 	}
-	l, f := s.svc.changes, &changeFollower{s: s}
-	f.q = watch.Ask(f, asked.Count, s.proto)
+	l, f := s.svc.changes, &feedConsumer{s: s}
+	f.q = watch.NewRequest(f, query.Count, s.proto)
 	var patterns [][]byte
-	for i, key := range asked.Keys {
+	for i, key := range query.Keys {
 		if !watch.IsName(key) {
 			return errChangesMixed
 		}
-		name, fault := s.readableName(args, key)
-		if !fault.IsNone() {
-			return fault
+		name, errReply := s.readableName(args, key)
+		if !errReply.IsNone() {
+			return errReply
 		}
-		if _, err := command.ReadChangeID(asked.IDs[i], 0); err != nil {
+		if _, err := command.ParseChangeID(query.IDs[i], 0); err != nil {
 			return command.ErrorReply(err)
 		}
 		f.q.Add(name, key)
 		patterns = append(patterns, name.Pattern())
 	}
-	first := func() error { return l.First(f.q, asked.IDs, s.stale) }
-	if !asked.Blocks {
-		return s.afterIndex(func() resp.Value {
+	first := func() error { return l.First(f.q, query.IDs, s.staleReads) }
+	if !query.Blocks {
+		return s.afterReadIndex(func() resp.Value {
 			if err := first(); err != nil {
 				return command.ErrorReply(err)
 			}
@@ -94,13 +94,13 @@ func readChangeLog(s *Session, args [][]byte) resp.Value {
 		})
 	}
 	f.b = s.newWaiter(s.info.command.Load(), args)
-	f.b.follows, f.b.patterns = f.q, patterns
-	if l.Resumes(f.q, asked.IDs) {
-		f.b.counts()
+	f.b.feedRequest, f.b.patterns = f.q, patterns
+	if l.Resumes(f.q, query.IDs) {
+		f.b.markBlocked()
 		l.Wait(f.q)
 		return resp.None
 	}
-	s.askIndex(func(err error) {
+	s.requestReadIndex(func(err error) {
 		if err != nil {
 			s.loop.post(func() { f.b.answer(commit.NoQuorum) })
 			return
@@ -110,11 +110,10 @@ func readChangeLog(s *Session, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// Look calls find, which looks for changes. Then it has the client's loop send the reply, or has the client wait if there are no changes. Look must
-// not be called on a loop.
-func (f *changeFollower) Look(find func() error) {
+// Look calls find, which searches for changes. The client's loop then sends the reply, or blocks the client if there are no changes. Look must not be called on a loop.
+func (f *feedConsumer) Look(find func() error) {
 	s, l := f.s, f.s.svc.changes
-	v, broken := s.guardedElsewhere(func() resp.Value {
+	v, panicked := s.callRecovering(func() resp.Value {
 		if err := find(); err != nil {
 			return command.ErrorReply(err)
 		}
@@ -131,18 +130,18 @@ func (f *changeFollower) Look(find func() error) {
 			return
 		}
 		if !v.IsNone() {
-			if b.answer(v); broken {
-				s.endBehindReplies()
+			if b.answer(v); panicked {
+				s.closeAfterReplies()
 			}
 			return
 		}
-		b.counts()
+		b.markBlocked()
 		switch {
-		case s.ended:
-			b.leave()
+		case s.inputClosed:
+			b.onHalfClose()
 		case b.expired:
-			l.Rest(f.q)
-			b.end(nil, nil)
+			l.LookDone(f.q)
+			b.cancel(nil, nil)
 		default:
 			l.Wait(f.q)
 		}

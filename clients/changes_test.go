@@ -2,13 +2,13 @@ package clients
 
 import "testing"
 
-// TestPreviousValuesBesideOtherReaders: the node has read a change for a client that wants no previous values. A client with +prev still gets them.
-func TestPreviousValuesBesideOtherReaders(t *testing.T) {
+// TestPreviousValuesWithOtherReaders: the node has read a change for a client that wants no previous values. A client with +prev still gets them.
+func TestPreviousValuesWithOtherReaders(t *testing.T) {
 	n := startNode(t)
 	w := n.dial(t)
 	w.Want("SET k first", "OK")
 	for _, value := range []string{"second", "third"} {
-		plain := n.waiting(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "__changes__", "$")[0]
+		plain := n.blockClients(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "__changes__", "$")[0]
 		w.Want("SET k "+value, "OK")
 		plain.gets(value)
 	}

@@ -64,7 +64,7 @@ func (c *clientList) find(id uint64) *Session {
 
 func (c *clientList) largestBuffers() (input, output int64) {
 	for _, s := range c.all() {
-		input, output = max(input, s.info.query.Load()), max(output, s.info.output.Load())
+		input, output = max(input, s.info.queryBytes.Load()), max(output, s.info.outputBytes.Load())
 	}
 	return input, output
 }

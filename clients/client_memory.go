@@ -11,24 +11,22 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file measures the memory of each client. While all clients together take more than maxmemory-clients, it closes the largest ones.
+// This file measures the memory of each client. While all clients together use more than maxmemory-clients, it closes the largest ones.
 //
-// Without maxmemory-clients there is a last resort, since clients that read nothing are harmless one by one and would together end the process. It
-// closes only large clients, and always leaves one of them: a single client has limits of its own.
+// Without maxmemory-clients a fallback limit applies, because clients that read nothing are harmless individually but could together exhaust the process's memory. The fallback closes only large clients, and always leaves one of them: a single client has its own limits.
 //
-// A session is measured on its loop, after it has read input and after its replies were written. That adds up a few numbers that the session has
-// anyway. The lock is taken only if the sum has changed.
+// A session is measured on its loop, after it has read input and after its replies were written. Measuring adds up a few numbers that the session has anyway. The lock is taken only if the sum has changed.
 
 const (
-	// sessionBytes estimates the memory of an idle session, with its socket and its places in lists.
+	// sessionBytes estimates the memory of an idle session, including its socket and its entries in lists.
 	sessionBytes = 2 << 10
 	// subscriptionBytes estimates the memory of a subscription without its name, in the session, its loop and the hub.
 	subscriptionBytes = 160
 	// clientsMemoryMin replaces any smaller maxmemory-clients, with which no client could use the node.
 	clientsMemoryMin = 128 << 10
-	// lastResortShare: without maxmemory-clients, clients may take 1/lastResortShare of this node's memory.
-	lastResortShare = 4
-	// largeClientBytes is more than a client takes that has nothing unread or unfinished.
+	// Without maxmemory-clients, clients may use 1/fallbackLimitShare of this node's memory.
+	fallbackLimitShare = 4
+	// largeClientBytes is more than a client uses if it has no unread replies or unfinished commands.
 	largeClientBytes = 4 * bufferKeepMax
 )
 
@@ -45,127 +43,127 @@ func clientClass(bytes int64) int {
 
 // clientMemory adds up the memory of all clients, and chooses the clients to close.
 type clientMemory struct {
-	mu         sync.Mutex // no other lock is taken while it is held
-	limit      int64      // 0 is no limit
-	lastResort bool       // limit is not that of maxmemory-clients
-	total      int64
-	over       bool // above the limit, and no client is left that may be closed
-	classes    [clientClasses]clientLine
+	mu           sync.Mutex // no other lock is taken while it is held
+	limit        int64      // 0 is no limit
+	usesFallback bool       // limit is the fallback, not maxmemory-clients
+	total        int64
+	overLimit    bool // above the limit, and no client is left that may be closed
+	classes      [clientClasses]sizeClass
 }
 
-// clientLine lists the clients of one class that may be closed, in the order in which they entered the class.
-type clientLine struct {
+// sizeClass lists the evictable clients of one class, in the order in which they entered the class.
+type sizeClass struct {
 	first, last *Session
 	clients     int
 	bytes       int64
 }
 
-// footprint is clientMemory's record of one session. clientMemory.mu guards all fields except told.
+// footprint is clientMemory's record of one session. clientMemory.mu guards all fields except reported.
 type footprint struct {
-	told       int64 // the last measure; only the session's loop uses it
+	reported   int64 // the last measurement; only the session's loop uses it
 	bytes      int64
 	class      int
-	listed     bool // the session is in the line of its class
-	gone       bool // the session is not counted any more
+	listed     bool // the session is in the list of its class
+	removed    bool // the session is not counted any more
 	prev, next *Session
 }
 
 // memory returns the memory that the session takes. Writes that wait in a batch are counted with the batch instead.
 func (s *Session) memory() int64 {
-	n := sessionBytes + cap(s.in) + cap(s.out) + s.unsent.buffered + s.unsent.pieces + s.reader.Room()
+	n := sessionBytes + cap(s.in) + cap(s.out) + s.output.buffered + s.output.pieceBytes + s.reader.Room()
 	if s.multi != nil {
 		n += s.multi.memory()
 	}
-	n += s.executing + s.late.bytes + s.watchedBytes + cap(s.watched)*int(unsafe.Sizeof(sm.Guard{}))
+	n += s.multiBytes + s.deferredCmd.bytes + s.watchedBytes + cap(s.watched)*int(unsafe.Sizeof(sm.Guard{}))
 	if s.cache != nil {
 		_, bytes := s.cache.Size()
 		n += bytes
 	}
-	return int64(n + s.subs.bytes + cap(s.subs.heard))
+	return int64(n + s.subs.bytes + cap(s.subs.deferred))
 }
 
 // memory returns the memory of the queued commands: their bytes, and the slices that hold them.
 func (m *multi) memory() int {
-	return m.bytes + m.args*int(unsafe.Sizeof([]byte{})) + cap(m.ops)*int(unsafe.Sizeof(queued{}))
+	return m.bytes + m.args*int(unsafe.Sizeof([]byte{})) + cap(m.ops)*int(unsafe.Sizeof(queuedCommand{}))
 }
 
-// measure updates clientMemory if the session's memory has changed. That may close s at once, and other sessions a little later on their own loops.
-func (s *Session) measure() {
-	if n := s.memory(); n != s.footprint.told && !s.closed {
-		s.footprint.told = n
-		s.svc.evictClients(s.svc.clientMemory.note(s, n), s)
+// reportMemory updates clientMemory if the session's memory has changed. That may close s at once, and other sessions a little later on their own loops.
+func (s *Session) reportMemory() {
+	if n := s.memory(); n != s.footprint.reported && !s.closed {
+		s.footprint.reported = n
+		s.svc.evictClients(s.svc.clientMemory.update(s, n), s)
 	}
 }
 
 // eviction says which clients to close.
 type eviction struct {
 	victims   []*Session // largest class first; clientMemory does not count them any more
-	exhausted bool       // the remaining clients may not be closed, and still take too much. It is set only when that begins
+	exhausted bool       // the remaining clients are not evictable and still exceed the limit; set only on the transition
 }
 
-// note takes a new measure of s, and returns the clients to close for it.
-func (c *clientMemory) note(s *Session, bytes int64) (e eviction) {
+// update records a new measurement of s, and returns the clients to close as a result.
+func (c *clientMemory) update(s *Session, bytes int64) (e eviction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := &s.footprint
-	if f.gone {
+	if f.removed {
 		return e
 	}
 	grows := bytes > f.bytes
 	c.total += bytes - f.bytes
-	c.unlist(s, clientClass(bytes))
+	c.unlink(s, clientClass(bytes))
 	f.bytes = bytes
-	c.list(s)
+	c.link(s)
 	if grows {
-		e = c.largest()
+		e = c.selectVictims()
 	}
-	if !f.gone {
+	if !f.removed {
 		s.info.memory.Store(bytes)
 	}
 	return e
 }
 
-// unlist subtracts the bytes of s from the line of its class. It also removes s from the line, unless class, the next class of s, is the same.
-func (c *clientMemory) unlist(s *Session, class int) {
+// unlink subtracts the bytes of s from its class. It also removes s from the class's list, unless class, the next class of s, is the same.
+func (c *clientMemory) unlink(s *Session, class int) {
 	f := &s.footprint
 	if !f.listed {
 		return
 	}
-	line := &c.classes[f.class]
-	line.bytes -= f.bytes
+	bucket := &c.classes[f.class]
+	bucket.bytes -= f.bytes
 	if class == f.class {
 		return
 	}
-	line.clients--
+	bucket.clients--
 	if f.prev != nil {
 		f.prev.footprint.next = f.next
 	} else {
-		line.first = f.next
+		bucket.first = f.next
 	}
 	if f.next != nil {
 		f.next.footprint.prev = f.prev
 	} else {
-		line.last = f.prev
+		bucket.last = f.prev
 	}
 	f.prev, f.next, f.listed = nil, nil, false
 }
 
-// list adds the bytes of s to the line of its class, and puts s into the line if it is in none. It does nothing if s may not be closed.
-func (c *clientMemory) list(s *Session) {
+// link adds the bytes of s to its class, and appends s to the class's list if it is in none. It does nothing if s is not evictable.
+func (c *clientMemory) link(s *Session) {
 	f := &s.footprint
 	if s.info.flags.Load()&flagNoEvict != 0 {
 		return
 	}
 	if class := clientClass(f.bytes); !f.listed {
 		f.class, f.listed = class, true
-		line := &c.classes[class]
-		if f.prev = line.last; f.prev != nil {
+		bucket := &c.classes[class]
+		if f.prev = bucket.last; f.prev != nil {
 			f.prev.footprint.next = s
 		} else {
-			line.first = s
+			bucket.first = s
 		}
-		line.last = s
-		line.clients++
+		bucket.last = s
+		bucket.clients++
 	}
 	c.classes[f.class].bytes += f.bytes
 }
@@ -177,63 +175,63 @@ func (c *clientMemory) remove(s *Session) {
 	c.drop(s)
 }
 
-// noClass makes unlist remove a session from any line.
+// noClass makes unlink remove a session from whichever list it is in.
 const noClass = -1
 
 // drop stops counting s. The caller holds mu.
 func (c *clientMemory) drop(s *Session) {
-	if f := &s.footprint; !f.gone {
-		c.unlist(s, noClass)
+	if f := &s.footprint; !f.removed {
+		c.unlink(s, noClass)
 		c.total -= f.bytes
-		f.gone = true
+		f.removed = true
 	}
 }
 
-// largest chooses clients to close until the others are below the limit. It begins with the class of the largest. The caller holds mu.
-func (c *clientMemory) largest() (e eviction) {
+// selectVictims chooses clients to close until the rest are below the limit, starting with the largest class. The caller holds mu.
+func (c *clientMemory) selectVictims() (e eviction) {
 	if c.limit == 0 || c.total < c.limit {
-		c.over = false
+		c.overLimit = false
 		return e
 	}
 	for class := clientClasses - 1; class >= 0; class-- {
-		for line := &c.classes[class]; line.first != nil && c.total >= c.limit && (!c.lastResort || c.large() > 1); {
-			e.victims = append(e.victims, line.first)
-			c.drop(line.first)
+		for bucket := &c.classes[class]; bucket.first != nil && c.total >= c.limit && (!c.usesFallback || c.countLarge() > 1); {
+			e.victims = append(e.victims, bucket.first)
+			c.drop(bucket.first)
 		}
 	}
-	was := c.over
-	c.over = c.total >= c.limit
-	e.exhausted = c.over && !was && !c.lastResort
+	was := c.overLimit
+	c.overLimit = c.total >= c.limit
+	e.exhausted = c.overLimit && !was && !c.usesFallback
 	return e
 }
 
-// large returns how many clients that may be closed take largeClientBytes or more. The caller holds mu.
-func (c *clientMemory) large() (n int) {
-	for _, line := range c.classes[clientClass(largeClientBytes):] {
-		n += line.clients
+// countLarge returns how many evictable clients use largeClientBytes or more. The caller holds mu.
+func (c *clientMemory) countLarge() (n int) {
+	for _, bucket := range c.classes[clientClass(largeClientBytes):] {
+		n += bucket.clients
 	}
 	return n
 }
 
-// setLimit sets the limit, and returns the clients to close for it. If limit is 0, lastResort counts; if both are, there is no limit.
-func (c *clientMemory) setLimit(limit, lastResort int64) eviction {
+// setLimit sets the limit, and returns the clients to close as a result. If limit is 0, fallback applies; if both are 0, there is no limit.
+func (c *clientMemory) setLimit(limit, fallback int64) eviction {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.limit, c.lastResort = cmp.Or(limit, lastResort), limit == 0
-	return c.largest()
+	c.limit, c.usesFallback = cmp.Or(limit, fallback), limit == 0
+	return c.selectVictims()
 }
 
-// spare implements CLIENT NO-EVICT: while it is on, s may not be closed for its memory.
-func (c *clientMemory) spare(s *Session, on bool) (e eviction) {
+// setNoEvict implements CLIENT NO-EVICT: while it is on, s may not be closed for its memory.
+func (c *clientMemory) setNoEvict(s *Session, on bool) (e eviction) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.footprint.gone {
+	if s.footprint.removed {
 		return e
 	}
-	c.unlist(s, noClass)
+	c.unlink(s, noClass)
 	s.setFlag(flagNoEvict, on)
-	c.list(s)
-	return c.largest()
+	c.link(s)
+	return c.selectVictims()
 }
 
 // bytes returns the memory of all clients.
@@ -243,12 +241,12 @@ func (c *clientMemory) bytes() int64 {
 	return c.total
 }
 
-// text returns the reply of DEBUG CLIENT-EVICTION.
-func (c *clientMemory) text() (b []byte) {
+// debugText returns the reply of DEBUG CLIENT-EVICTION.
+func (c *clientMemory) debugText() (b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for class := range c.classes {
-		line := &c.classes[class]
+		bucket := &c.classes[class]
 		from, to := int64(1)<<(class+clientClassFirst-1), int64(1)<<(class+clientClassFirst)-1
 		switch class {
 		case 0:
@@ -259,13 +257,12 @@ func (c *clientMemory) text() (b []byte) {
 		case clientClasses - 1:
 			b = fmt.Appendf(b, "bucket %10d+            :", from)
 		}
-		b = fmt.Appendf(b, " tot-mem: %10d, clients: %d\n", line.bytes, line.clients)
+		b = fmt.Appendf(b, " tot-mem: %10d, clients: %d\n", bucket.bytes, bucket.clients)
 	}
 	return b
 }
 
-// evictClients closes the victims, and runs no further commands of theirs. The caller is on the loop of self, or self is nil. So self is closed at once,
-// and the others on their own loops.
+// evictClients closes the victims, and runs no more of their commands. The caller is on the loop of self, or self is nil. self is closed at once, and the others on their own loops.
 func (svc *Service) evictClients(e eviction, self *Session) {
 	for _, s := range e.victims {
 		svc.log.Info("Evicting client", "client", string((*Session)(nil).appendInfo(nil, s, nil)))
@@ -283,8 +280,8 @@ func (svc *Service) evictClients(e eviction, self *Session) {
 	}
 }
 
-// clientsMemory returns maxmemory-clients in bytes. 0 is no limit.
-func clientsMemory(view *conf.View) int64 {
+// clientsMemoryLimit returns maxmemory-clients in bytes. 0 is no limit.
+func clientsMemoryLimit(view *conf.View) int64 {
 	limit := view.BytesOf("maxmemory-clients", view.Bytes("maxmemory"))
 	if limit == 0 {
 		return 0

@@ -13,7 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestClientsAreEvicted: whatever a client piles up, it is closed for it, and the one that keeps little is not.
+// TestClientsAreEvicted: a client is closed for any kind of memory that it accumulates, and a small client is not.
 func TestClientsAreEvicted(t *testing.T) {
 	n := startNode(t, "--maxmemory-clients", "3mb")
 	c := n.dial(t)
@@ -26,7 +26,7 @@ func TestClientsAreEvicted(t *testing.T) {
 		t.Helper()
 		evicted++
 		talk.Until(t, "evicted_clients grows by one", func() bool {
-			return strings.Contains(c.Say("INFO stats"), fmt.Sprintf("evicted_clients:%d", evicted))
+			return strings.Contains(c.Run("INFO stats"), fmt.Sprintf("evicted_clients:%d", evicted))
 		})
 		talk.Until(t, "nothing is counted of it", func() bool { return n.Count().Bytes < 1<<20 })
 	}
@@ -67,7 +67,7 @@ func TestClientsAreEvicted(t *testing.T) {
 	c.Contains("INFO stats", "evicted_clients:0\r\n")
 }
 
-// TestEvictionOrder: a smaller limit closes the largest first, and no more than it must; clients that are spared stay.
+// TestEvictionOrder: a smaller limit closes the largest clients first, and no more than necessary; NO-EVICT clients stay.
 func TestEvictionOrder(t *testing.T) {
 	n := startNode(t, "--maxmemory", "100mb")
 	c := n.dial(t)
@@ -79,7 +79,7 @@ func TestEvictionOrder(t *testing.T) {
 		t.Cleanup(func() { client.Close() })
 		fmt.Fprintf(client, "CLIENT SETNAME %s\r\n*2\r\n$%d\r\n%s", name, bytes, strings.Repeat("v", bytes))
 		line := regexp.MustCompile(fmt.Sprintf(`name=%s age=\d+ idle=\d+ flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=%d `, name, bytes+len(fmt.Sprintf("*2\r\n$%d\r\n", bytes))))
-		talk.Until(t, name+" is there", func() bool { return line.MatchString(c.Say("CLIENT LIST")) })
+		talk.Until(t, name+" is there", func() bool { return line.MatchString(c.Run("CLIENT LIST")) })
 	}
 	hold("small", 100<<10)
 	hold("large1", 3<<20)
@@ -87,18 +87,18 @@ func TestEvictionOrder(t *testing.T) {
 	hold("large2", 3<<20)
 	names := func() (names []string) {
 		for _, name := range []string{"small", "middle", "large1", "large2"} {
-			if strings.Contains(c.Say("CLIENT LIST"), "name="+name) {
+			if strings.Contains(c.Run("CLIENT LIST"), "name="+name) {
 				names = append(names, name)
 			}
 		}
 		return names
 	}
 	for _, step := range []struct{ limit, left string }{
-		{"7%", "[small middle large2]"}, // the one that was of its class first
+		{"7%", "[small middle large2]"}, // the one that entered its class first
 		{"10%", "[small middle large2]"},
 		{"4mb", "[small middle]"},
 		{"1mb", "[small]"},
-		{"1", "[small]"}, // 128 KB is the least
+		{"1", "[small]"}, // 128 KB is the minimum
 		{"0", "[small]"},
 	} {
 		if step.limit == "1" {
@@ -113,7 +113,7 @@ func TestEvictionOrder(t *testing.T) {
 	c.Contains("INFO stats", "evicted_clients:3\r\n")
 }
 
-// TestNoEvict: a client that is spared counts and stays, until it is spared no more.
+// TestNoEvict: a NO-EVICT client is counted but not closed, until it turns the flag off.
 func TestNoEvict(t *testing.T) {
 	n := startNode(t, "--maxmemory-clients", "200kb")
 	c, spared := n.dial(t), n.wire(t)
@@ -130,7 +130,7 @@ func TestNoEvict(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	other.SetReadDeadline(time.Now().Add(talk.Patience))
+	other.SetReadDeadline(time.Now().Add(talk.Timeout))
 	if _, err := other.Read(make([]byte, 1)); err == nil {
 		t.Error("a client that may be closed stays while one that may not takes it all")
 	}
@@ -140,7 +140,7 @@ func TestNoEvict(t *testing.T) {
 	talk.Until(t, "its memory is free", func() bool { return n.Count().Bytes < 100<<10 })
 }
 
-// TestClientMemoryModel holds the lines of classes against a plain list of clients.
+// TestClientMemoryModel compares the size classes with a plain list of clients.
 func TestClientMemoryModel(t *testing.T) {
 	for seed := range int64(50) {
 		rnd := rand.New(rand.NewSource(seed))
@@ -153,15 +153,15 @@ func TestClientMemoryModel(t *testing.T) {
 				s := &Session{}
 				s.info.id = uint64(step)
 				all = append(all, s)
-				e = c.note(s, 2000)
+				e = c.update(s, 2000)
 			case rnd.Intn(20) == 0:
 				i := rnd.Intn(len(all))
 				c.remove(all[i])
 				all = append(all[:i], all[i+1:]...)
 			case rnd.Intn(20) == 0:
-				e = c.spare(all[rnd.Intn(len(all))], rnd.Intn(3) == 0)
+				e = c.setNoEvict(all[rnd.Intn(len(all))], rnd.Intn(3) == 0)
 			default:
-				e = c.note(all[rnd.Intn(len(all))], 1<<rnd.Intn(20)+int64(rnd.Intn(100)))
+				e = c.update(all[rnd.Intn(len(all))], 1<<rnd.Intn(20)+int64(rnd.Intn(100)))
 			}
 			for _, v := range e.victims {
 				for i, s := range all {
@@ -171,7 +171,7 @@ func TestClientMemoryModel(t *testing.T) {
 					}
 				}
 			}
-			judgeClientMemory(t, c, all, e)
+			checkClientMemory(t, c, all, e)
 			if t.Failed() {
 				t.Fatalf("seed %d step %d", seed, step)
 			}
@@ -179,8 +179,8 @@ func TestClientMemoryModel(t *testing.T) {
 	}
 }
 
-// judgeClientMemory counts again. No one that stays may be closed and is of a larger class than one that went.
-func judgeClientMemory(t *testing.T, c *clientMemory, left []*Session, e eviction) {
+// checkClientMemory recounts. No evictable client that remains may be in a larger class than one that was evicted.
+func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e eviction) {
 	var total int64
 	var clients [clientClasses]int
 	largest := -1
@@ -217,7 +217,7 @@ func judgeClientMemory(t *testing.T, c *clientMemory, left []*Session, e evictio
 func TestClientsThatReadNothing(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	if got, want := n.clientMemory.limit, n.memory/lastResortShare; got != want {
+	if got, want := n.clientMemory.limit, n.memory/fallbackLimitShare; got != want {
 		t.Errorf("clients may take %d bytes, want %d", got, want)
 	}
 	c.Want("SETRANGE big 999999 x", "(integer) 1000000")

@@ -21,17 +21,17 @@ import (
 func aclCommands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
 	changes := func(c sessionCommand) sessionCommand {
-		c.Needs = keyspace.SemanticsOfUsers
+		c.SemanticsMin = keyspace.SemanticsOfUsers
 		return c
 	}
 	const each = "O(N). Where N is the number of configured users."
 	return []sessionCommand{declare.Node("ACL", "", "A container for Access List Control commands.", "6.0.0", command.AtLeast(2), 0, 0, nil,
 		declare.Node("CAT", "[category]", "Lists the ACL categories, or the commands inside a category.", "6.0.0", command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclCat),
-		changes(declare.Costing("O(1) amortized time considering the typical user.",
+		changes(declare.WithComplexity("O(1) amortized time considering the typical user.",
 			declare.Node("DELUSER", "username [username ...]", "Deletes ACL users, and terminates their connections.", "6.0.0", command.AtLeast(3), flags, 0, aclDelUser))),
 		declare.Node("DRYRUN", "username command [arg [arg ...]]", "Simulates the execution of a command by a user, without executing the command.", "7.0.0", command.AtLeast(4), flags, 0, aclDryRun),
 		declare.Node("GENPASS", "[bits]", "Generates a pseudorandom, secure password that can be used to identify ACL users.", "6.0.0", command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclGenPass),
-		declare.Costing("O(N). Where N is the number of password, command and pattern rules that the user has.",
+		declare.WithComplexity("O(N). Where N is the number of password, command and pattern rules that the user has.",
 			declare.Node("GETUSER", "username", "Lists the ACL rules of a user.", "6.0.0", command.Exactly(3), flags, 0, aclGetUser)),
 		declare.Help[*Session]("6.0.0", "ACL", 0,
 			"CAT [<category>]",
@@ -60,18 +60,18 @@ func aclCommands() []sessionCommand {
 			"    List all the registered usernames.",
 			"WHOAMI",
 			"    Return the current connection username."),
-		declare.Costing(each, declare.Node("LIST", "", "Dumps the effective rules in ACL file format.", "6.0.0", command.Exactly(2), flags, 0, aclList)),
-		changes(declare.Costing(each, declare.Node("LOAD", "", "Reloads the rules from the configured ACL file, for all members.", "6.0.0", command.Exactly(2), flags, 0, aclLoad))),
-		declare.Costing("O(N) with N being the number of entries shown.", declare.Node("LOG", "[count | RESET]", "Lists recent security events generated due to ACL rules.", "6.0.0", command.AtLeast(2), flags, 0, aclLogCommand)),
-		changes(declare.Costing(each, declare.Node("SAVE", "", "Saves the effective ACL rules in the configured ACL file.", "6.0.0", command.Exactly(2), flags, 0, aclSave))),
-		changes(declare.Costing("O(N). Where N is the number of rules provided.",
+		declare.WithComplexity(each, declare.Node("LIST", "", "Dumps the effective rules in ACL file format.", "6.0.0", command.Exactly(2), flags, 0, aclList)),
+		changes(declare.WithComplexity(each, declare.Node("LOAD", "", "Reloads the rules from the configured ACL file, for all members.", "6.0.0", command.Exactly(2), flags, 0, aclLoad))),
+		declare.WithComplexity("O(N) with N being the number of entries shown.", declare.Node("LOG", "[count | RESET]", "Lists recent security events generated due to ACL rules.", "6.0.0", command.AtLeast(2), flags, 0, aclLogCommand)),
+		changes(declare.WithComplexity(each, declare.Node("SAVE", "", "Saves the effective ACL rules in the configured ACL file.", "6.0.0", command.Exactly(2), flags, 0, aclSave))),
+		changes(declare.WithComplexity("O(N). Where N is the number of rules provided.",
 			declare.Node("SETUSER", "username [rule [rule ...]]", "Creates and modifies an ACL user and its rules.", "6.0.0", command.AtLeast(3), flags, 0, aclSetUser))),
-		declare.Costing(each, declare.Node("USERS", "", "Lists all ACL users.", "6.0.0", command.Exactly(2), flags, 0, aclUsers)),
+		declare.WithComplexity(each, declare.Node("USERS", "", "Lists all ACL users.", "6.0.0", command.Exactly(2), flags, 0, aclUsers)),
 		declare.Node("WHOAMI", "", "Returns the authenticated username of the current connection.", "6.0.0", command.Exactly(2), command.NoScript|declare.Anytime, 0, aclWhoAmI),
 	)}
 }
 
-func texts(list []string) resp.Value {
+func bulkArray(list []string) resp.Value {
 	values := make([]resp.Value, len(list))
 	for i, text := range list {
 		values[i] = resp.BulkString(text)
@@ -82,13 +82,13 @@ func texts(list []string) resp.Value {
 func aclCat(s *Session, args [][]byte) resp.Value {
 	switch len(args) {
 	case 2:
-		return texts((acl.Scripting<<1 - 1).Names())
+		return bulkArray((acl.Scripting<<1 - 1).Names())
 	case 3:
 		category, ok := acl.CategoryNamed(string(args[2]))
 		if !ok {
 			return resp.Error("ERR Unknown category '" + argv.Clip(args[2], 128) + "'")
 		}
-		return texts(s.svc.users.Commands.In(category))
+		return bulkArray(s.svc.users.Commands.In(category))
 	}
 	return argv.WrongSubcommand("ACL", args[1])
 }
@@ -100,10 +100,10 @@ func aclUsers(s *Session, _ [][]byte) resp.Value {
 	for _, u := range s.svc.users.All() {
 		names = append(names, u.Name)
 	}
-	return texts(names)
+	return bulkArray(names)
 }
 
-func aclList(s *Session, _ [][]byte) resp.Value { return texts(userLines(s.svc.users.All())) }
+func aclList(s *Session, _ [][]byte) resp.Value { return bulkArray(userLines(s.svc.users.All())) }
 
 // withDefaultFlags returns a user for ACL GETUSER, where Redis 7.4 shows sanitize-payload by default.
 // The flag has no effect, and is stored only if it was given.
@@ -141,11 +141,11 @@ func aclGetUser(s *Session, args [][]byte) resp.Value {
 	for i := range u.Selectors[1:] {
 		selectors = append(selectors, resp.Map(rules(&u.Selectors[i+1])...))
 	}
-	pairs := []resp.Value{resp.BulkString("flags"), setOf(u.Flags()), resp.BulkString("passwords"), texts(u.Passwords)}
+	pairs := []resp.Value{resp.BulkString("flags"), bulkSet(u.Flags()), resp.BulkString("passwords"), bulkArray(u.Passwords)}
 	return resp.Map(append(append(pairs, rules(&u.Selectors[0])...), resp.BulkString("selectors"), resp.Array(selectors...))...)
 }
 
-func setOf(list []string) resp.Value {
+func bulkSet(list []string) resp.Value {
 	values := make([]resp.Value, len(list))
 	for i, text := range list {
 		values[i] = resp.BulkString(text)
@@ -185,10 +185,10 @@ func aclDelUser(s *Session, args [][]byte) resp.Value {
 	}
 	var removed int64
 	return s.ChangeUsers(func(now accounts.State) (changes []keyspace.User, _ error) {
-		there := map[string]bool{}
+		found := map[string]bool{}
 		for _, name := range names {
-			if now.User(name) != nil && !there[name] {
-				there[name] = true
+			if now.User(name) != nil && !found[name] {
+				found[name] = true
 				changes = append(changes, keyspace.User{Name: name})
 			}
 		}
@@ -250,7 +250,7 @@ func aclDryRun(s *Session, args [][]byte) resp.Value {
 	if rights == nil {
 		return resp.OK()
 	}
-	switch v, object := s.judgeLeased(rights, e, called); v.Missing {
+	switch v, object := s.checkLeaseRights(rights, e, called); v.Missing {
 	case acl.CommandPermission:
 		if e.Flags&command.NoAuth != 0 {
 			return resp.OK()
@@ -284,7 +284,7 @@ func aclLoad(s *Session, _ [][]byte) resp.Value {
 	}, resp.OK)
 }
 
-// withDefault returns the list with the default user added, if it is not in there.
+// withDefault returns the list with the default user added, if it is missing.
 func withDefault(list []*acl.User) []*acl.User {
 	for _, u := range list {
 		if u.Name == acl.Default {
@@ -294,12 +294,12 @@ func withDefault(list []*acl.User) []*acl.User {
 	return append(list, acl.NewDefault())
 }
 
-// aclSave writes the group's users to this node's ACL file. It also notes that the group has seen them, so that the next start does not take them over again.
+// aclSave writes the group's users to this node's ACL file. It also records that the group has seen them, so that the next startup does not import them again.
 func aclSave(s *Session, _ [][]byte) resp.Value {
 	if s.svc.users.File() == "" {
 		return errNoACLFile
 	}
-	return s.savingUsers(func(list []*acl.User) resp.Value {
+	return s.saveUsers(func(list []*acl.User) resp.Value {
 		if err := s.svc.conf.WriteUsers(s.svc.users.File(), strings.Join(userLines(list), "\n")+"\n"); err != nil {
 			s.svc.log.Warn("The users were not saved", "err", err)
 			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
@@ -308,8 +308,8 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 	})
 }
 
-// savingUsers notes in the log that the group has seen its present users, and then calls write, which saves them to a file.
-func (s *Session) savingUsers(write func(list []*acl.User) resp.Value) resp.Value {
+// saveUsers records in the log that the group has seen its current users, and then calls write, which saves them to a file.
+func (s *Session) saveUsers(write func(list []*acl.User) resp.Value) resp.Value {
 	list := s.svc.users.All()
 	return s.ChangeUsers(func(now accounts.State) ([]keyspace.User, error) {
 		return now.Saved(list), nil

@@ -27,23 +27,23 @@ func clientCommands() []sessionCommand {
 		one("GETREDIR", "", "Returns the client ID to which the connection's tracking notifications are redirected.", "6.0.0", command.Exactly(2), quiet, clientGetRedir),
 		one("HELP", "", "Returns helpful text about the different subcommands.", "5.0.0", command.Exactly(2), command.Loading|command.Stale, clientHelp),
 		one("ID", "", "Returns the unique client ID of the connection.", "5.0.0", command.Exactly(2), quiet|command.Immediate, clientID),
-		declare.Hinted("nondeterministic_output", one("INFO", "", "Returns information about the connection.", "6.2.0", command.Exactly(2), quiet, clientShow)),
-		declare.Costing("O(N) where N is the number of client connections", one("KILL", "<ip:port | <[ID client-id] | [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] | [USER username] | [ADDR ip:port] | [LADDR ip:port] | [SKIPME <YES | NO>] | [MAXAGE maxage] ...>>",
+		declare.WithTip("nondeterministic_output", one("INFO", "", "Returns information about the connection.", "6.2.0", command.Exactly(2), quiet, clientInfoCommand)),
+		declare.WithComplexity("O(N) where N is the number of client connections", one("KILL", "<ip:port | <[ID client-id] | [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] | [USER username] | [ADDR ip:port] | [LADDR ip:port] | [SKIPME <YES | NO>] | [MAXAGE maxage] ...>>",
 			"Terminates open connections.", "2.4.0", command.AtLeast(3), operator, clientKill)),
-		declare.Hinted("nondeterministic_output", declare.Costing("O(N) where N is the number of client connections", one("LIST", "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+		declare.WithTip("nondeterministic_output", declare.WithComplexity("O(N) where N is the number of client connections", one("LIST", "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
 			"Lists open connections.", "2.4.0", command.AtLeast(2), operator, clientListAll))),
 		one("NO-EVICT", "<ON | OFF>", "Sets the client eviction mode of the connection.", "7.0.0", command.Exactly(3), operator, clientNoEvict),
 		one("NO-TOUCH", "<ON | OFF>", "Controls whether commands sent by the client affect the LRU/LFU of accessed keys.", "7.2.0", command.Exactly(3), quiet, clientNoTouch),
 		one("PAUSE", "timeout [WRITE | ALL]", "Suspends commands processing.", "2.9.50", command.AtLeast(3), operator, clientPause),
 		one("REPLY", "<ON | OFF | SKIP>", "Instructs the server whether to reply to commands.", "3.2.0", command.Exactly(3), quiet, clientReply),
-		declare.Hinted("response_policy:all_succeeded", declare.Hinted("request_policy:all_nodes",
+		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes",
 			one("SETINFO", "<LIB-NAME libname | LIB-VER libver>", "Sets information specific to the client or connection.", "7.2.0", command.Exactly(4), quiet, clientSetInfo))),
 		one("SETNAME", "connection-name", "Sets the connection name.", "2.6.9", command.Exactly(3), quiet, clientSetName),
-		declare.Costing("O(1). Some options may introduce additional complexity.", one("TRACKING", "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+		declare.WithComplexity("O(1). Some options may introduce additional complexity.", one("TRACKING", "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
 			"Controls server-assisted client-side caching for the connection.", "6.0.0", command.AtLeast(3), quiet, clientTracking)),
 		one("TRACKINGINFO", "", "Returns information about server-assisted client-side caching for the connection.", "6.2.0", command.Exactly(2), quiet, clientTrackingInfo),
-		declare.Costing("O(log N) where N is the number of client connections", one("UNBLOCK", "client-id [TIMEOUT | ERROR]", "Unblocks a client blocked by a blocking command from a different connection.", "5.0.0", command.AtLeast(3), operator, clientUnblock)),
-		declare.Costing("O(N) Where N is the number of paused clients", one("UNPAUSE", "", "Resumes processing commands from paused clients.", "6.2.0", command.Exactly(2), operator, clientUnpause)),
+		declare.WithComplexity("O(log N) where N is the number of client connections", one("UNBLOCK", "client-id [TIMEOUT | ERROR]", "Unblocks a client blocked by a blocking command from a different connection.", "5.0.0", command.AtLeast(3), operator, clientUnblock)),
+		declare.WithComplexity("O(N) Where N is the number of paused clients", one("UNPAUSE", "", "Resumes processing commands from paused clients.", "6.2.0", command.Exactly(2), operator, clientUnpause)),
 	}}}
 }
 
@@ -76,7 +76,7 @@ func clientSetName(s *Session, args [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// clientSetInfo runs CLIENT SETINFO, by which a client library tells its name and version.
+// clientSetInfo runs CLIENT SETINFO, by which a client library reports its name and version.
 func clientSetInfo(s *Session, args [][]byte) resp.Value {
 	value := string(args[3])
 	into := &s.info.libName
@@ -98,13 +98,13 @@ func clientSetInfo(s *Session, args [][]byte) resp.Value {
 func clientReply(s *Session, args [][]byte) resp.Value {
 	switch {
 	case argv.Is(args[2], "ON"):
-		s.mode = replyOn
+		s.replyMode = replyOn
 		return resp.OK()
 	case argv.Is(args[2], "OFF"):
-		s.mode = replyOff
+		s.replyMode = replyOff
 	case argv.Is(args[2], "SKIP"):
-		if s.mode != replyOff {
-			s.mode = replySkip
+		if s.replyMode != replyOff {
+			s.replyMode = replySkip
 		}
 	default:
 		return argv.ErrSyntax
@@ -117,7 +117,7 @@ func clientNoEvict(s *Session, args [][]byte) resp.Value {
 	if !ok {
 		return argv.ErrSyntax
 	}
-	s.svc.evictClients(s.svc.clientMemory.spare(s, on), nil)
+	s.svc.evictClients(s.svc.clientMemory.setNoEvict(s, on), nil)
 	return resp.OK()
 }
 
@@ -131,9 +131,8 @@ func clientNoTouch(s *Session, args [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// quietly reports whether a command does not count as a use of its keys, because the client has set CLIENT NO-TOUCH. TOUCH always counts, since it has no
-// other purpose.
-func (s *Session) quietly(e *entry) bool { return s.noTouch && e.name != "touch" }
+// skipsTouch reports whether a command leaves the access time of its keys unchanged, because the client has set CLIENT NO-TOUCH. TOUCH always updates it, since it has no other purpose.
+func (s *Session) skipsTouch(e *entry) bool { return s.noTouch && e.name != "touch" }
 
 // clientPause runs CLIENT PAUSE. It holds back the commands of all sessions of this node: see pauseState.
 func clientPause(s *Session, args [][]byte) resp.Value {
@@ -159,7 +158,7 @@ func clientPause(s *Session, args [][]byte) resp.Value {
 	case millis == 0:
 		return resp.OK()
 	case s.IsSentinel():
-		// Valkey's Sentinel pauses writes for a FAILOVER, and may hear of the new leader before it has ended the pause. A FAILOVER here needs none.
+		// Valkey's Sentinel pauses writes for a FAILOVER, and may learn of the new leader before it has lifted the pause. A FAILOVER here needs no pause.
 		return resp.OK()
 	}
 	svc := s.svc

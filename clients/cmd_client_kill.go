@@ -11,13 +11,13 @@ import (
 
 // killFilter has the conditions of CLIENT KILL. A field that is zero matches all clients.
 type killFilter struct {
-	id           uint64
-	addr, laddr  string
-	user         string
-	kind         clientType
-	maxAge       int64 // seconds; matches connections that are at least this old
-	sparesItself bool
-	withAge      bool
+	id          uint64
+	addr, laddr string
+	user        string
+	kind        clientType
+	maxAge      int64 // seconds; matches connections that are at least this old
+	skipMe      bool
+	hasMaxAge   bool
 }
 
 func (f *killFilter) matches(c *clientInfo) bool {
@@ -26,8 +26,8 @@ func (f *killFilter) matches(c *clientInfo) bool {
 		f.laddr != "" && c.local != f.laddr,
 		f.kind != 0 && c.clientType() != f.kind,
 		f.id != 0 && c.id != f.id,
-		f.user != "" && loaded(c.user.Load(), "default") != f.user,
-		f.withAge && int64(time.Since(c.created)/time.Second) < f.maxAge:
+		f.user != "" && stringOr(c.user.Load(), "default") != f.user,
+		f.hasMaxAge && int64(time.Since(c.created)/time.Second) < f.maxAge:
 		return false
 	}
 	return true
@@ -41,9 +41,9 @@ func clientKill(s *Session, args [][]byte) resp.Value {
 			return noSuchClient
 		}
 	} else {
-		var fault resp.Value
-		if f, fault = s.parseKill(args[2:]); !fault.IsNone() {
-			return fault
+		var errReply resp.Value
+		if f, errReply = s.parseKill(args[2:]); !errReply.IsNone() {
+			return errReply
 		}
 	}
 	killed := s.kill(&f)
@@ -61,11 +61,11 @@ var noSuchClient = resp.Error("ERR No such client")
 // kill closes the sessions that match f, and returns their number. s itself closes after its reply. If s is a Sentinel or has sent REPLICAOF, a filter by TYPE
 // closes no client: Sentinel sends both to make clients look for a master that takes writes, and here every node takes writes.
 func (s *Session) kill(f *killFilter) (killed int) {
-	if (s.reconfigures || s.IsSentinel()) && f.kind != 0 {
+	if (s.sentReplicaOf || s.IsSentinel()) && f.kind != 0 {
 		return 0
 	}
 	for _, other := range s.svc.clients.all() {
-		if !f.matches(&other.info) || other == s && f.sparesItself {
+		if !f.matches(&other.info) || other == s && f.skipMe {
 			continue
 		}
 		killed++
@@ -84,8 +84,8 @@ func (s *Session) kill(f *killFilter) (killed int) {
 	return killed
 }
 
-func (s *Session) parseKill(args [][]byte) (f killFilter, fault resp.Value) {
-	f.sparesItself = true
+func (s *Session) parseKill(args [][]byte) (f killFilter, errReply resp.Value) {
+	f.skipMe = true
 	for i := 0; i < len(args); i += 2 {
 		if i+1 == len(args) {
 			return f, argv.ErrSyntax
@@ -99,8 +99,8 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, fault resp.Value) {
 			}
 			f.id = uint64(id)
 		case argv.Is(option, "TYPE"):
-			if f.kind, fault = parseClientType(value); !fault.IsNone() {
-				return f, fault
+			if f.kind, errReply = parseClientType(value); !errReply.IsNone() {
+				return f, errReply
 			}
 		case argv.Is(option, "ADDR"):
 			f.addr = string(value)
@@ -113,9 +113,9 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, fault resp.Value) {
 		case argv.Is(option, "SKIPME"):
 			switch {
 			case argv.Is(value, "YES"):
-				f.sparesItself = true
+				f.skipMe = true
 			case argv.Is(value, "NO"):
-				f.sparesItself = false
+				f.skipMe = false
 			default:
 				return f, argv.ErrSyntax
 			}
@@ -127,7 +127,7 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, fault resp.Value) {
 			if age < 1 {
 				return f, resp.Error("ERR maxage should be greater than 0")
 			}
-			f.maxAge, f.withAge = age, true
+			f.maxAge, f.hasMaxAge = age, true
 		default:
 			return f, argv.ErrSyntax
 		}
@@ -135,11 +135,11 @@ func (s *Session) parseKill(args [][]byte) (f killFilter, fault resp.Value) {
 	return f, resp.None
 }
 
-// Reconfigures notes that the client has sent REPLICAOF, as Sentinel does. Its CLIENT KILL TYPE closes nobody from then on.
-func (s *Session) Reconfigures() { s.reconfigures = true }
+// MarkSentReplicaOf records that the client has sent REPLICAOF, as Sentinel does. From then on its CLIENT KILL TYPE closes no connections.
+func (s *Session) MarkSentReplicaOf() { s.sentReplicaOf = true }
 
 // IsSentinel reports whether the client has the name that a Sentinel gives its connection for commands: "sentinel-1a2b3c4d-cmd".
 func (s *Session) IsSentinel() bool {
-	name := loaded(s.info.name.Load(), "")
+	name := stringOr(s.info.name.Load(), "")
 	return strings.HasPrefix(name, "sentinel-") && strings.HasSuffix(name, "-cmd")
 }

@@ -21,7 +21,7 @@ const (
 	typePubSub
 )
 
-func parseClientType(arg []byte) (t clientType, fault resp.Value) {
+func parseClientType(arg []byte) (t clientType, errReply resp.Value) {
 	switch {
 	case argv.Is(arg, "NORMAL"):
 		return typeNormal, resp.None
@@ -45,8 +45,8 @@ func (c *clientInfo) clientType() clientType {
 	return typeNormal
 }
 
-// clientShow runs CLIENT INFO.
-func clientShow(s *Session, args [][]byte) resp.Value {
+// clientInfoCommand runs CLIENT INFO.
+func clientInfoCommand(s *Session, args [][]byte) resp.Value {
 	return resp.Verbatim(string(append(s.appendInfo(nil, s, args), '\n')))
 }
 
@@ -57,9 +57,9 @@ func clientListAll(s *Session, args [][]byte) resp.Value {
 	case len(args) == 2:
 		list = s.svc.clients.all()
 	case len(args) == 4 && argv.Is(args[2], "TYPE"):
-		t, fault := parseClientType(args[3])
-		if !fault.IsNone() {
-			return fault
+		t, errReply := parseClientType(args[3])
+		if !errReply.IsNone() {
+			return errReply
 		}
 		for _, other := range s.svc.clients.all() {
 			if other.info.clientType() == t {
@@ -86,20 +86,19 @@ func clientListAll(s *Session, args [][]byte) resp.Value {
 	return resp.Verbatim(string(b))
 }
 
-// appendInfo appends the line of CLIENT LIST that describes the session of. s is the session that asks, and args the command that
-// it is running; both are nil if no client asks. Fields that have no meaning in this server are 0.
-func (s *Session) appendInfo(b []byte, of *Session, args [][]byte) []byte {
-	c := &of.info
-	query, memory, argBytes := c.query.Load(), c.memory.Load(), 0
-	if of == s {
+// appendInfo appends the CLIENT LIST line that describes target. s is the requesting session, and args the command that it is running; both are nil if no client made the request. Fields that have no meaning in this server are 0.
+func (s *Session) appendInfo(b []byte, target *Session, args [][]byte) []byte {
+	c := &target.info
+	query, memory, argBytes := c.queryBytes.Load(), c.memory.Load(), 0
+	if target == s {
 		query += requestBytes(args)
 		memory += requestBytes(args)
 		for _, a := range args[1:] {
 			argBytes += len(a)
 		}
 	}
-	output := c.output.Load()
-	now := of.svc.mono()
+	output := c.outputBytes.Load()
+	now := target.svc.mono()
 	last := "NULL"
 	if e := c.command.Load(); e != nil {
 		last = e.name
@@ -111,19 +110,19 @@ func (s *Session) appendInfo(b []byte, of *Session, args [][]byte) []byte {
 	text("addr", c.remote)
 	text("laddr", c.local)
 	number("fd", int64(c.fd))
-	text("name", loaded(c.name.Load(), ""))
+	text("name", stringOr(c.name.Load(), ""))
 	number("age", int64(time.Since(c.created)/time.Second))
 	number("idle", (now-c.lastUsed.Load())/int64(time.Second))
-	text("flags", c.letters())
+	text("flags", c.flagLetters())
 	number("db", int64(c.db.Load()))
 	number("sub", int64(c.subs[byChannel].Load()))
 	number("psub", int64(c.subs[byPattern].Load()))
 	number("ssub", int64(c.subs[byShard].Load()))
-	number("multi", int64(c.multi.Load()))
+	number("multi", int64(c.multiCommands.Load()))
 	number("qbuf", query)
 	number("qbuf-free", 0)
 	number("argv-mem", int64(argBytes))
-	number("multi-mem", c.queued.Load())
+	number("multi-mem", c.multiBytes.Load())
 	number("rbs", 0)
 	number("rbp", 0)
 	number("obl", 0)
@@ -132,31 +131,31 @@ func (s *Session) appendInfo(b []byte, of *Session, args [][]byte) []byte {
 	number("tot-mem", memory)
 	text("events", "r")
 	text("cmd", last)
-	text("user", loaded(c.user.Load(), "default"))
+	text("user", stringOr(c.user.Load(), "default"))
 	number("redir", c.redirect.Load())
 	number("resp", int64(c.proto.Load()))
-	text("lib-name", loaded(c.libName.Load(), ""))
-	text("lib-ver", loaded(c.libVer.Load(), ""))
+	text("lib-name", stringOr(c.libName.Load(), ""))
+	text("lib-ver", stringOr(c.libVer.Load(), ""))
 	return b
 }
 
-func loaded(s *string, otherwise string) string {
+func stringOr(s *string, otherwise string) string {
 	if s == nil {
 		return otherwise
 	}
 	return *s
 }
 
-// letters returns the client's flags as CLIENT LIST shows them.
-func (c *clientInfo) letters() string {
+// flagLetters returns the client's flags as CLIENT LIST shows them.
+func (c *clientInfo) flagLetters() string {
 	var b []byte
 	flags := c.flags.Load()
 	for _, l := range [...]struct {
 		letter byte
 		on     bool
 	}{
-		{'S', flags&flagReplica != 0}, {'O', flags&flagMonitor != 0}, {'P', flags&flagPubSub != 0}, {'x', c.multi.Load() >= 0}, {'b', flags&flagBlocked != 0},
-		{'t', flags&flagTracking != 0}, {'R', flags&flagBroken != 0}, {'B', flags&flagBroadcast != 0}, {'U', c.kind == overUnix}, {'e', flags&flagNoEvict != 0}, {'T', flags&flagNoTouch != 0},
+		{'S', flags&flagReplica != 0}, {'O', flags&flagMonitor != 0}, {'P', flags&flagPubSub != 0}, {'x', c.multiCommands.Load() >= 0}, {'b', flags&flagBlocked != 0},
+		{'t', flags&flagTracking != 0}, {'R', flags&flagRedirectBroken != 0}, {'B', flags&flagBroadcast != 0}, {'U', c.kind == overUnix}, {'e', flags&flagNoEvict != 0}, {'T', flags&flagNoTouch != 0},
 	} {
 		if l.on {
 			b = append(b, l.letter)

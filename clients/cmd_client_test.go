@@ -25,27 +25,27 @@ func TestClientLine(t *testing.T) {
 	c.Want("CLIENT NO-EVICT on", "OK")
 	c.Want("CLIENT NO-TOUCH on", "OK")
 	line := regexp.MustCompile(`^"id=\d+ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=me age=\d idle=\d flags=eT db=3 sub=0 psub=0 ssub=0 multi=-1 qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r cmd=client\|info user=default redir=-1 resp=2 lib-name=go lib-ver=\\n"$`)
-	if got := c.Say("CLIENT INFO"); !line.MatchString(got) {
+	if got := c.Run("CLIENT INFO"); !line.MatchString(got) {
 		t.Errorf("CLIENT INFO = %s", got)
 	}
 	other := n.dial(t)
 	other.Want("MULTI", "OK")
 	other.Want("SET a 1", "QUEUED")
 	c.Contains("CLIENT LIST", "name=me", "flags=x db=0", "multi=1", "cmd=set")
-	c.Contains("CLIENT LIST ID "+other.Say("CLIENT ID")[len("QUEUED"):]+" 1", "id=")
+	c.Contains("CLIENT LIST ID "+other.Run("CLIENT ID")[len("QUEUED"):]+" 1", "id=")
 }
 
 func TestClientKill(t *testing.T) {
 	n := startNode(t)
 	c, a, b := n.dial(t), n.dial(t), n.dial(t)
-	id := strings.TrimPrefix(a.Say("CLIENT ID"), "(integer) ")
+	id := strings.TrimPrefix(a.Run("CLIENT ID"), "(integer) ")
 	c.Want("CLIENT KILL ID "+id, "(integer) 1")
 	a.wantGone()
 	c.Want("CLIENT KILL MAXAGE 100", "(integer) 0")
 	c.Want("CLIENT KILL USER default SKIPME yes", "(integer) 1")
 	b.wantGone()
 	c.Contains("INFO clients", "connected_clients:1\r\n")
-	c.Want("CLIENT KILL SKIPME no", "(integer) 1") // the answer comes, then the end
+	c.Want("CLIENT KILL SKIPME no", "(integer) 1") // the reply arrives, then the connection closes
 	c.wantGone()
 }
 
@@ -96,8 +96,8 @@ func TestClientPause(t *testing.T) {
 	}
 }
 
-// TestPauseWakesWhomItStops: a command that comes at the end of a pause either runs, or its session is woken.
-func TestPauseWakesWhomItStops(t *testing.T) {
+// TestPauseWakesParkedSessions: a command that comes at the end of a pause either runs, or its session is woken.
+func TestPauseWakesParkedSessions(t *testing.T) {
 	svc := &Service{clock: members.NewClock(nil)}
 	s, e := &Session{svc: svc}, &entry{Spec: &command.Spec{}}
 	for round := range 50_000 {
@@ -119,7 +119,7 @@ func TestPauseWakesWhomItStops(t *testing.T) {
 	}
 }
 
-func TestLateCommandsInTransactions(t *testing.T) {
+func TestDeferredCommandsInTransactions(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("CONFIG SET slowlog-log-slower-than 1400000", "OK")
 	c.Want("MULTI", "OK")
@@ -127,7 +127,7 @@ func TestLateCommandsInTransactions(t *testing.T) {
 	for _, line := range []string{"DEBUG SLEEP 1.41", "DEBUG OBJECT a", "MEMORY PURGE", "CLIENT ID"} {
 		c.Want(line, "QUEUED")
 	}
-	got := c.Say("EXEC")
+	got := c.Run("EXEC")
 	for i, part := range []string{"1) OK", "2) OK", "3) (error) ERR no such key", "4) OK", "5) (integer)"} {
 		if !strings.Contains(got, part) {
 			t.Errorf("EXEC = %s, want %q at %d", got, part, i)
@@ -150,19 +150,19 @@ func TestInfo(t *testing.T) {
 	c.Want("MSET a 1 b 2", "OK")
 	c.Want("SET c 3 EX 100", "OK")
 	c.Want("GET c", "\"3\"")
-	c.Say("GET a b")
-	c.Say("NOSUCH")
+	c.Run("GET a b")
+	c.Run("NOSUCH")
 	c.Contains("INFO", "# Server\r\nredis_version:7.4.0", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\n", "# Raft\r\nnode_id:", "# Revisions\r\nrevision_current:2\r\n")
-	if strings.Contains(c.Say("INFO"), "cmdstat_") {
+	if strings.Contains(c.Run("INFO"), "cmdstat_") {
 		t.Error("INFO shows commandstats without being asked")
 	}
-	got := c.Say("INFO Commandstats ERRORSTATS nope latencystats")
+	got := c.Run("INFO Commandstats ERRORSTATS nope latencystats")
 	for _, want := range []string{`cmdstat_mset:calls=1,usec=\d+,usec_per_call=[\d.]+,rejected_calls=0,failed_calls=0`, `cmdstat_get:calls=1,.*rejected_calls=1`, `errorstat_ERR:count=2\D`, `latency_percentiles_usec_get:p50=[\d.]+,p99=[\d.]+,p99.9=`} {
 		if !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("INFO = %s, want %s", got, want)
 		}
 	}
-	if strings.Count(c.Say("INFO cpu everything default"), "# CPU") != 1 {
+	if strings.Count(c.Run("INFO cpu everything default"), "# CPU") != 1 {
 		t.Error("INFO shows a section twice")
 	}
 	c.Want("CONFIG RESETSTAT", "OK")
@@ -195,7 +195,7 @@ func TestMonitor(t *testing.T) {
 	m.Want("$ quiet")
 }
 
-// TestPasswordTakenAway: a client that connected while there was one is served without it as well.
+// TestPasswordTakenAway: a client that connected while a password was set is served once it is removed.
 func TestPasswordTakenAway(t *testing.T) {
 	n := startNode(t, "--requirepass", "secret")
 	c, other := n.wire(t), n.wire(t)
@@ -209,7 +209,7 @@ func TestPasswordTakenAway(t *testing.T) {
 	other.Want("+ PONG")
 }
 
-// TestMonitorThatNeverReads: what others do is not kept without a bound for a monitor that does not read.
+// TestMonitorThatNeverReads: output is not buffered without bound for a monitor that does not read.
 func TestMonitorThatNeverReads(t *testing.T) {
 	t.Parallel()
 	const line = 1 << 20
@@ -222,7 +222,7 @@ func TestMonitorThatNeverReads(t *testing.T) {
 		w.Send("EXISTS", long)
 		w.Want(": 0")
 	}
-	if kept := c.Field("clients", "client_recent_max_output_buffer"); kept > unsentMax+2*line {
-		t.Errorf("%d bytes are kept for a monitor that reads nothing", kept)
+	if buffered := c.Field("clients", "client_recent_max_output_buffer"); buffered > unsentMax+2*line {
+		t.Errorf("%d bytes are kept for a monitor that reads nothing", buffered)
 	}
 }

@@ -31,10 +31,10 @@ type trackingOptions struct {
 	prefixes          []string
 }
 
-func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, fault resp.Value) {
+func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply resp.Value) {
 	for i := 0; i < len(args); i++ {
-		switch left := len(args) - i - 1; {
-		case argv.Is(args[i], "REDIRECT") && left >= 1:
+		switch remaining := len(args) - i - 1; {
+		case argv.Is(args[i], "REDIRECT") && remaining >= 1:
 			if i++; o.redirect != 0 {
 				return o, errTwoRedirects
 			}
@@ -54,7 +54,7 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, fault resp.
 			o.optOut = true
 		case argv.Is(args[i], "NOLOOP"):
 			o.noLoop = true
-		case argv.Is(args[i], "PREFIX") && left >= 1:
+		case argv.Is(args[i], "PREFIX") && remaining >= 1:
 			i++
 			o.prefixes = append(o.prefixes, string(args[i]))
 		default:
@@ -64,9 +64,9 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, fault resp.
 	return o, resp.None
 }
 
-// refusal returns an error reply if the options contradict each other, or the options of the client's tracking so far, and None otherwise. c is nil
+// validate returns an error reply if the options contradict each other, or the options of the client's tracking so far, and None otherwise. c is nil
 // if the client does not use tracking yet.
-func (o *trackingOptions) refusal(c *cache) resp.Value {
+func (o *trackingOptions) validate(c *cache) resp.Value {
 	switch {
 	case !o.broadcast && len(o.prefixes) > 0:
 		return errPrefixes
@@ -79,13 +79,13 @@ func (o *trackingOptions) refusal(c *cache) resp.Value {
 	case c != nil && (o.optIn && c.opt == optOut || o.optOut && c.opt == optIn):
 		return errOptMode
 	}
-	return o.refusePrefixes(c)
+	return o.validatePrefixes(c)
 }
 
 // prefixesMax bounds the prefixes of one client. Writes wait while they are added or removed, which takes about a microsecond for each.
 const prefixesMax = 100_000
 
-func (o *trackingOptions) refusePrefixes(c *cache) resp.Value {
+func (o *trackingOptions) validatePrefixes(c *cache) resp.Value {
 	before := 0
 	if c != nil {
 		before, _ = c.Size()
@@ -113,20 +113,20 @@ func overlapping(prefix, kind, other string) resp.Value {
 }
 
 func clientTracking(s *Session, args [][]byte) resp.Value {
-	o, fault := s.trackingOptions(args[3:])
-	if !fault.IsNone() {
-		return fault
+	o, errReply := s.trackingOptions(args[3:])
+	if !errReply.IsNone() {
+		return errReply
 	}
 	on, ok := onOff(args[2])
 	if !ok {
 		return argv.ErrSyntax
 	}
 	if !on {
-		s.endCache()
+		s.stopTracking()
 		return resp.OK()
 	}
-	if fault := o.refusal(s.cache); !fault.IsNone() {
-		return fault
+	if errReply := o.validate(s.cache); !errReply.IsNone() {
+		return errReply
 	}
 	if o.broadcast && len(o.prefixes) == 0 {
 		o.prefixes = []string{""}
@@ -142,7 +142,7 @@ func (s *Session) track(o *trackingOptions) {
 	}
 	c := s.cache
 	s.svc.hub.caches.Set(c.Cache, o.broadcast, o.noLoop, o.prefixes)
-	c.redirect, c.broken, c.opt = o.redirect, false, optNone
+	c.redirect, c.redirectGone, c.opt = o.redirect, false, optNone
 	if o.optIn {
 		c.opt = optIn
 	}
@@ -150,11 +150,11 @@ func (s *Session) track(o *trackingOptions) {
 		c.opt = optOut
 	}
 	if c.opt == optNone {
-		c.next = choseNothing
+		c.nextChoice = cachingUnset
 	}
 	s.setFlag(flagTracking, true)
 	s.setFlag(flagBroadcast, o.broadcast)
-	s.setFlag(flagBroken, false)
+	s.setFlag(flagRedirectBroken, false)
 	s.info.redirect.Store(int64(o.redirect))
 }
 
@@ -172,9 +172,9 @@ func clientCaching(s *Session, args [][]byte) resp.Value {
 	case no && c.opt != optOut:
 		return errNotOptOut
 	}
-	c.next = choseNo
+	c.nextChoice = cachingNo
 	if yes {
-		c.next = choseYes
+		c.nextChoice = cachingYes
 	}
 	return resp.OK()
 }
@@ -200,11 +200,11 @@ func clientTrackingInfo(s *Session, _ [][]byte) resp.Value {
 	if c != nil {
 		flag("bcast", c.Broadcast())
 		flag("optin", c.opt == optIn)
-		flag("caching-yes", c.next == choseYes)
+		flag("caching-yes", c.nextChoice == cachingYes)
 		flag("optout", c.opt == optOut)
-		flag("caching-no", c.next == choseNo)
+		flag("caching-no", c.nextChoice == cachingNo)
 		flag("noloop", c.NoLoop())
-		flag("broken_redirect", c.broken)
+		flag("broken_redirect", c.redirectGone)
 		for _, prefix := range c.Prefixes() {
 			prefixes = append(prefixes, resp.BulkString(prefix))
 		}

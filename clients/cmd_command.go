@@ -11,15 +11,15 @@ import (
 func introspection() []sessionCommand {
 	const unordered = "nondeterministic_output_order"
 	one := func(complexity, name, syntax, summary, since string, arity command.Arity, f run) sessionCommand {
-		return declare.Costing(complexity, declare.Node(name, syntax, summary, since, arity, declare.Anytime, acl.Connection, f))
+		return declare.WithComplexity(complexity, declare.Node(name, syntax, summary, since, arity, declare.Anytime, acl.Connection, f))
 	}
 	const all = "O(N) where N is the total number of Redis commands"
 	const some = "O(N) where N is the number of commands to look up"
 	const args = "O(N) where N is the number of arguments to the command"
-	return []sessionCommand{declare.Hinted(unordered, declare.Costing(all,
+	return []sessionCommand{declare.WithTip(unordered, declare.WithComplexity(all,
 		declare.Node("COMMAND", "", "Returns detailed information about all commands.", "2.8.13", command.AtLeast(1), declare.Anytime, acl.Connection, commandAll,
 			one("O(1)", "COUNT", "", "Returns a count of commands.", "2.8.13", command.Exactly(2), commandCount),
-			declare.Hinted(unordered, one(some, "DOCS", "[command-name [command-name ...]]", "Returns documentary information about one, multiple or all commands.", "7.0.0", command.AtLeast(2), commandDocs)),
+			declare.WithTip(unordered, one(some, "DOCS", "[command-name [command-name ...]]", "Returns documentary information about one, multiple or all commands.", "7.0.0", command.AtLeast(2), commandDocs)),
 			one(args, "GETKEYS", "command [arg [arg ...]]", "Extracts the key names from an arbitrary command.", "2.8.13", command.AtLeast(4), commandGetKeys),
 			one(args, "GETKEYSANDFLAGS", "command [arg [arg ...]]", "Extracts the key names and access flags for an arbitrary command.", "7.0.0", command.AtLeast(4), commandGetKeysAndFlags),
 			declare.Help[*Session]("5.0.0", "COMMAND", acl.Connection,
@@ -41,8 +41,8 @@ func introspection() []sessionCommand {
 				"    Return the keys from a full Redis command.",
 				"GETKEYSANDFLAGS <full-command>",
 				"    Return the keys and the access flags from a full Redis command."),
-			declare.Hinted(unordered, one(some, "INFO", "[command-name [command-name ...]]", "Returns information about one, multiple or all commands.", "2.8.13", command.AtLeast(2), commandInfo)),
-			declare.Hinted(unordered, one(all, "LIST", "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]", "Returns a list of command names.", "7.0.0", command.AtLeast(2), commandList)),
+			declare.WithTip(unordered, one(some, "INFO", "[command-name [command-name ...]]", "Returns information about one, multiple or all commands.", "2.8.13", command.AtLeast(2), commandInfo)),
+			declare.WithTip(unordered, one(all, "LIST", "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]", "Returns a list of command names.", "7.0.0", command.AtLeast(2), commandList)),
 		)))}
 }
 
@@ -50,35 +50,35 @@ func commandAll(s *Session, args [][]byte) resp.Value {
 	if len(args) > 1 {
 		return unknownSubcommand("command", args[1])
 	}
-	return command.InfoAll(s.svc.public)
+	return command.InfoAll(s.svc.publicCommands)
 }
 
-func commandCount(s *Session, _ [][]byte) resp.Value { return command.Count(s.svc.public) }
+func commandCount(s *Session, _ [][]byte) resp.Value { return command.Count(s.svc.publicCommands) }
 
 func commandInfo(s *Session, args [][]byte) resp.Value {
 	if len(args) == 2 {
-		return command.InfoAll(s.svc.public)
+		return command.InfoAll(s.svc.publicCommands)
 	}
-	return command.InfoOf(s.svc.public, args[2:])
+	return command.InfoOf(s.svc.publicCommands, args[2:])
 }
 
 func commandDocs(s *Session, args [][]byte) resp.Value {
 	if len(args) == 2 {
-		return command.DocsAll(s.svc.public)
+		return command.DocsAll(s.svc.publicCommands)
 	}
-	return command.DocsOf(s.svc.public, args[2:])
+	return command.DocsOf(s.svc.publicCommands, args[2:])
 }
 
 func commandList(s *Session, args [][]byte) resp.Value {
-	return command.ListAll(s.svc.public, args[2:])
+	return command.ListAll(s.svc.publicCommands, args[2:])
 }
 
 func commandGetKeys(s *Session, args [][]byte) resp.Value {
-	return command.GetKeys(s.svc.public, args[2:])
+	return command.GetKeys(s.svc.publicCommands, args[2:])
 }
 
 func commandGetKeysAndFlags(s *Session, args [][]byte) resp.Value {
-	return command.GetKeysAndFlags(s.svc.public, args[2:])
+	return command.GetKeysAndFlags(s.svc.publicCommands, args[2:])
 }
 
 // publicTable returns the table of commands as clients see it. rename-command removes or renames commands for the

@@ -51,7 +51,7 @@ func onCommandLog(f func(*diagnostics.CommandLog, [][]byte) resp.Value) run {
 func logEntries(log *diagnostics.CommandLog, args [][]byte) resp.Value {
 	count := slowlogGetDefault
 	if len(args) > 2 {
-		n, err := numberIn(args[2], -1, math.MaxInt, "ERR count should be greater than or equal to -1")
+		n, err := parseInRange(args[2], -1, math.MaxInt, "ERR count should be greater than or equal to -1")
 		if err != nil {
 			return command.ErrorReply(err)
 		}
@@ -77,12 +77,12 @@ func logReset(log *diagnostics.CommandLog, _ [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// weighs reports whether a size has to be passed to noteSize, or a time to noteTime.
-func (svc *Service) weighs(log *diagnostics.CommandLog, n int) bool {
+// wantsSample reports whether a size has to be passed to noteSize, or a duration to noteTime.
+func (svc *Service) wantsSample(log *diagnostics.CommandLog, n int) bool {
 	return log.Wants(int64(n)) || svc.hot.running.Load() != nil
 }
 
-// noteSize counts the bytes of a request or of a reply, for one of the two logs and for HOTKEYS. e is nil if the bytes are of no command.
+// noteSize records the size of a request or a reply, for its command log and for HOTKEYS. e is nil if the bytes belong to no command.
 func (s *Session) noteSize(log *diagnostics.CommandLog, e *entry, args [][]byte, size int) {
 	if e == nil {
 		return
@@ -93,7 +93,7 @@ func (s *Session) noteSize(log *diagnostics.CommandLog, e *entry, args [][]byte,
 	s.svc.hot.add(diagnostics.Net, int64(size), e, args)
 }
 
-// noteTime counts the time of a command, for the slow log and for HOTKEYS.
+// noteTime records the duration of a command, for the slow log and for HOTKEYS.
 func (s *Session) noteTime(e *entry, args [][]byte, nanos int64) {
 	if log := &s.svc.stats.Slow; log.Wants(nanos) {
 		s.noteCommand(log, e, args, nanos/int64(time.Microsecond))
@@ -101,11 +101,11 @@ func (s *Session) noteTime(e *entry, args [][]byte, nanos int64) {
 	s.svc.hot.add(diagnostics.Time, nanos, e, args)
 }
 
-// replyTo is reply, and also counts the bytes. A reply that has to wait behind others is not counted.
-func (s *Session) replyTo(e *entry, args [][]byte, v resp.Value) {
+// replyCounted is reply, and also records the reply's size. A reply that has to wait for earlier ones is not counted.
+func (s *Session) replyCounted(e *entry, args [][]byte, v resp.Value) {
 	before := len(s.out)
 	s.reply(v)
-	if size := len(s.out) - before; size > 0 && s.svc.weighs(&s.svc.largeReplies, size) {
+	if size := len(s.out) - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplies, size) {
 		s.noteSize(&s.svc.largeReplies, e, args, size)
 	}
 }

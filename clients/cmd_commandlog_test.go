@@ -16,13 +16,13 @@ func TestCommandLog(t *testing.T) {
 	c.Contains("AUTH a b "+long, "ERR")
 	c.Want("COMMANDLOG LEN large-request", "(integer) 2")
 	for _, line := range []string{"GETRANGE k 1 -1", "GET k", "GETDEL k", "CONFIG GET masterauth"} {
-		c.Say(line)
+		c.Run(line)
 	}
 	c.Want("COMMANDLOG LEN LARGE-REPLY", "(integer) 3")
 	c.Contains("COMMANDLOG GET -1 large-reply", "(integer) 100", `"GET"`, `"getdel"`, `"CONFIG"`)
 	c.Contains("COMMANDLOG GET 2 large-request", "(integer) 120", `"SET"`, redacted)
 	c.Want("SETRANGE big 4999999 x", "(integer) 5000000")
-	c.Say("GET big") // leaves in pieces
+	c.Run("GET big") // is sent in pieces
 	c.Contains("COMMANDLOG GET 1 large-reply", "(integer) 5000012")
 	c.Want("COMMANDLOG RESET large-request", "OK")
 	c.Want("COMMANDLOG LEN large-request", "(integer) 0")
@@ -32,7 +32,7 @@ func TestCommandLog(t *testing.T) {
 	c.Contains("COMMANDLOG GET -2 slow", "ERR count should be")
 }
 
-// TestHotKeys has the bytes and the errors of redis-server 8.6.
+// TestHotKeys expects the byte counts and the errors of redis-server 8.6.
 func TestHotKeys(t *testing.T) {
 	c := startNode(t, "--cluster-enabled", "yes").wire(t)
 	for _, step := range [][2]string{

@@ -30,7 +30,7 @@ func connectionCommands() []sessionCommand {
 }
 
 func ping(s *Session, args [][]byte) resp.Value {
-	if s.proto == resp.RESP2 && s.listens() && len(args) <= 2 { // in RESP2, a subscriber expects every reply in the form of a message
+	if s.proto == resp.RESP2 && s.isSubscriber() && len(args) <= 2 { // in RESP2, a subscriber expects every reply in the form of a message
 		text := resp.BulkString("")
 		if len(args) == 2 {
 			text = resp.Bulk(args[1])
@@ -58,7 +58,7 @@ func auth(s *Session, args [][]byte) resp.Value {
 	} else if s.svc.users.Default().NoPass {
 		return resp.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 	}
-	if !s.login(user, args[len(args)-1], "AUTH") {
+	if !s.authenticate(user, args[len(args)-1], "AUTH") {
 		return wrongPassword
 	}
 	return resp.OK()
@@ -66,10 +66,10 @@ func auth(s *Session, args [][]byte) resp.Value {
 
 var wrongPassword = resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
 
-// login logs the session in if the password is right, and reports whether it is. how names the command that sent the password, for ACL LOG.
-func (s *Session) login(user string, password []byte, how string) bool {
+// authenticate logs the session in if the password is right, and reports whether it is. how names the command that sent the password, for ACL LOG.
+func (s *Session) authenticate(user string, password []byte, how string) bool {
 	svc := s.svc
-	if a := svc.users.Own(user, password); a != nil {
+	if a := svc.users.InternalLogin(user, password); a != nil {
 		s.logIn(a)
 		return true
 	}
@@ -79,8 +79,8 @@ func (s *Session) login(user string, password []byte, how string) bool {
 			return true
 		}
 	}
-	if user != accounts.MembersUser { // no attack: another member may know the members' key before this node does
-		svc.stats.WrongPasswords.Note(svc.log, s.conn.Remote(), svc.mono())
+	if user != accounts.MembersUser { // not an attack: another member may know the members' key before this node does
+		svc.stats.WrongPasswords.Record(svc.log, s.conn.Remote(), svc.mono())
 		s.noteRefusal("auth", "toplevel", how, user)
 	}
 	return false
@@ -97,11 +97,11 @@ func hello(s *Session, args [][]byte) resp.Value {
 			return resp.Error("NOPROTO unsupported protocol version")
 		}
 		proto = resp.Protocol(n)
-		if fault := s.helloOptions(args[2:]); !fault.IsNone() {
-			return fault
+		if errReply := s.helloOptions(args[2:]); !errReply.IsNone() {
+			return errReply
 		}
 	}
-	if !s.authenticated && !s.svc.users.Open() {
+	if !s.authenticated && !s.svc.users.NeedsNoPassword() {
 		return resp.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	s.proto = proto
@@ -119,16 +119,16 @@ func hello(s *Session, args [][]byte) resp.Value {
 }
 
 // helloOptions carries out the options of HELLO. As in Redis, an option stays in force if a later one is wrong.
-func (s *Session) helloOptions(args [][]byte) (fault resp.Value) {
+func (s *Session) helloOptions(args [][]byte) (errReply resp.Value) {
 	for i := 0; i < len(args); i++ {
-		word, left := args[i], len(args)-i-1
+		word, remaining := args[i], len(args)-i-1
 		switch {
-		case argv.Is(word, "AUTH") && left >= 2:
-			if !s.login(string(args[i+1]), args[i+2], "HELLO") {
+		case argv.Is(word, "AUTH") && remaining >= 2:
+			if !s.authenticate(string(args[i+1]), args[i+2], "HELLO") {
 				return wrongPassword
 			}
 			i += 2
-		case argv.Is(word, "SETNAME") && left >= 1:
+		case argv.Is(word, "SETNAME") && remaining >= 1:
 			name := string(args[i+1])
 			if !validName(name) {
 				return invalidName
@@ -164,9 +164,9 @@ func reset(s *Session, _ [][]byte) resp.Value {
 	s.endMulti()
 	s.endMonitor()
 	s.unsubscribeAll()
-	s.endCache()
-	s.db, s.proto, s.mode = 0, resp.RESP2, replyOn
-	s.stale = s.svc.conf.String("read-consistency") == "stale"
+	s.stopTracking()
+	s.db, s.proto, s.replyMode = 0, resp.RESP2, replyOn
+	s.staleReads = s.svc.conf.String("read-consistency") == "stale"
 	s.noTouch = false
 	s.info.db.Store(0)
 	s.info.proto.Store(int32(resp.RESP2))
@@ -185,22 +185,22 @@ func selectDB(s *Session, args [][]byte) resp.Value {
 	case n < 0 || n >= s.svc.conf.Int("databases"):
 		return resp.Error("ERR DB index is out of range")
 	}
-	s.selects(uint32(n))
+	s.setDB(uint32(n))
 	return resp.OK()
 }
 
-// selects makes db the session's database.
-func (s *Session) selects(db uint32) {
+// setDB makes db the session's database.
+func (s *Session) setDB(db uint32) {
 	s.db = db
 	s.info.db.Store(db)
 }
 
 func readOnly(s *Session, _ [][]byte) resp.Value {
-	s.stale = true
+	s.staleReads = true
 	return resp.OK()
 }
 
 func readWrite(s *Session, _ [][]byte) resp.Value {
-	s.stale = false
+	s.staleReads = false
 	return resp.OK()
 }

@@ -24,13 +24,13 @@ const (
 
 func hotKeysCommands() []sessionCommand {
 	one := func(name, syntax, summary string, arity command.Arity, f run) sessionCommand {
-		return declare.Hinted("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
+		return declare.WithTip("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
 	}
 	const options = "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot [slot ...]]"
 	container := declare.Node("HOTKEYS", "", "A container for commands that find the keys on which this node's clients spend most.", "8.6.0", command.AtLeast(2), 0, 0, nil,
 		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), hotStart),
 		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), hotStop),
-		declare.Hinted("response_policy:special", declare.Hinted("nondeterministic_output", one("GET", "", "Returns the results so far.", command.Exactly(2), hotGet))),
+		declare.WithTip("response_policy:special", declare.WithTip("nondeterministic_output", one("GET", "", "Returns the results so far.", command.Exactly(2), hotGet))),
 		one("RESET", "", "Drops the results.", command.Exactly(2), hotReset),
 		declare.Help[*Session]("8.6.0", "HOTKEYS", 0,
 			"START "+options, "    Begin to add up the time (CPU) and the bytes (NET) of commands by key. GET shows the first k keys, 10 by default.",
@@ -123,12 +123,12 @@ func (o *hotOptions) parse(args [][]byte, cluster bool) error {
 		var n int64
 		switch args = args[2:]; {
 		case argv.Is(option, "COUNT"):
-			n, err = numberIn(value, 1, hotCountMax, "ERR COUNT must be between 1 and 64")
+			n, err = parseInRange(value, 1, hotCountMax, "ERR COUNT must be between 1 and 64")
 			o.Count = int(n)
 		case argv.Is(option, "DURATION"):
-			o.seconds, err = numberIn(value, 1, hotSecondsMax, "ERR DURATION must be between 1 and 1000000")
+			o.seconds, err = parseInRange(value, 1, hotSecondsMax, "ERR DURATION must be between 1 and 1000000")
 		case argv.Is(option, "SAMPLE"):
-			o.Sample, err = numberIn(value, 1, math.MaxInt32, "ERR SAMPLE ratio must be positive")
+			o.Sample, err = parseInRange(value, 1, math.MaxInt32, "ERR SAMPLE ratio must be positive")
 		case !argv.Is(option, "SLOTS"):
 			err = command.Error(argv.ErrSyntax.Text())
 		case !cluster:
@@ -147,7 +147,7 @@ func (o *hotOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) {
 	if len(args) < 2 || !argv.Is(args[0], "METRICS") {
 		return nil, command.Error("ERR METRICS parameter is required")
 	}
-	n, err := numberIn(args[1], 1, int64(diagnostics.Metrics), "ERR METRICS count must be > 0 and <= 2")
+	n, err := parseInRange(args[1], 1, int64(diagnostics.Metrics), "ERR METRICS count must be > 0 and <= 2")
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (o *hotOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) {
 }
 
 func (o *hotOptions) parseSlots(count []byte, args [][]byte) (rest [][]byte, err error) {
-	n, err := numberIn(count, 1, slot.Count, "ERR SLOTS count must be between 1 and 16384")
+	n, err := parseInRange(count, 1, slot.Count, "ERR SLOTS count must be between 1 and 16384")
 	if err != nil {
 		return nil, err
 	}
@@ -177,12 +177,12 @@ func (o *hotOptions) parseSlots(count []byte, args [][]byte) (rest [][]byte, err
 		return nil, command.Error("ERR not enough slot numbers provided")
 	}
 	for _, word := range args[:n] {
-		number, err := numberIn(word, 0, slot.Count-1, "ERR Invalid or out of range slot")
+		number, err := parseInRange(word, 0, slot.Count-1, "ERR Invalid or out of range slot")
 		if err != nil {
 			return nil, err
 		}
-		at, there := slices.BinarySearch(o.Slots, int(number))
-		if there {
+		at, found := slices.BinarySearch(o.Slots, int(number))
+		if found {
 			return nil, command.Error("ERR duplicate slot number")
 		}
 		o.Slots = slices.Insert(o.Slots, at, int(number))
@@ -190,11 +190,11 @@ func (o *hotOptions) parseSlots(count []byte, args [][]byte) (rest [][]byte, err
 	return args[n:], nil
 }
 
-// numberIn parses a number from least to most. It returns wrong for any other text.
-func numberIn(text []byte, least, most int64, wrong command.Error) (int64, error) {
+// parseInRange parses a number from lo to hi. It returns invalid for any other text.
+func parseInRange(text []byte, lo, hi int64, invalid command.Error) (int64, error) {
 	n, ok := keyspace.ParseInt(text)
-	if !ok || n < least || n > most {
-		return 0, wrong
+	if !ok || n < lo || n > hi {
+		return 0, invalid
 	}
 	return n, nil
 }

@@ -14,9 +14,9 @@ func latencyCommands() []sessionCommand {
 	one := func(policy, name, syntax, summary, since string, arity command.Arity, f run) sessionCommand {
 		c := declare.Node(name, syntax, summary, since, arity, flags, 0, f)
 		if policy == "response_policy:special" {
-			c = declare.Hinted("nondeterministic_output", c)
+			c = declare.WithTip("nondeterministic_output", c)
 		}
-		return declare.Hinted(policy, declare.Hinted("request_policy:all_nodes", c))
+		return declare.WithTip(policy, declare.WithTip("request_policy:all_nodes", c))
 	}
 	const special, succeed = "response_policy:special", "response_policy:all_succeeded"
 	return []sessionCommand{declare.Node("LATENCY", "", "A container for latency diagnostics commands.", "2.8.13", command.AtLeast(2), 0, 0, nil,
@@ -37,7 +37,7 @@ func latencyCommands() []sessionCommand {
 			"HISTOGRAM [COMMAND ...]",
 			"    Return a cumulative distribution of latencies in the format of a histogram for the specified command names.",
 			"    If no commands are specified then all histograms are replied."),
-		declare.Costing("O(N) where N is the number of commands with latency information being retrieved.",
+		declare.WithComplexity("O(N) where N is the number of commands with latency information being retrieved.",
 			one(special, "HISTOGRAM", "[command [command ...]]", "Returns the cumulative distribution of latencies of a subset or all commands.", "7.0.0", command.AtLeast(2), latencyHistogram)),
 		one(special, "HISTORY", "event", "Returns timestamp-latency samples for an event.", "2.8.13", command.Exactly(3), latencyHistory),
 		one(special, "LATEST", "", "Returns the latest latency samples for all events.", "2.8.13", command.Exactly(2), latencyLatest),

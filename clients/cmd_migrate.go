@@ -21,27 +21,26 @@ import (
 
 // MIGRATE sends keys to another server as RESTOREs, and then deletes them here:
 //
-//	dump of k as of revision 7 -- RESTORE k -- +OK -- an entry of the log: if k is still as of 7, DEL k
+//	dump k at revision 7 -- RESTORE k -- +OK -- log entry: DEL k if it is still at revision 7
 //
-// Clients may write to the keys meanwhile. A key that was written stays here with its new value. The other server has the old value, and the reply says so. MIGRATE does not
-// send the key again, because clients may already use it on the other server.
+// Clients may write to the keys meanwhile. A key that was written stays here with its new value. The other server has the old value, and the reply says so. MIGRATE does not send the key again, because clients may already use it on the other server.
 
 const (
-	migrateMax    = 64          // MIGRATEs at a time on this node; each has a key in memory, and waits for another server
-	migrateWithin = time.Second // the timeout if the client's is 0 or less
+	migrateMax            = 64          // concurrent MIGRATEs on this node; each has a key in memory, and waits for another server
+	migrateDefaultTimeout = time.Second // the timeout if the client's is 0 or less
 )
 
 func migrateCommands() []sessionCommand {
 	keys := command.KeysBy(migratedKeys).As("RW access delete")
 	keys.First, keys.Last, keys.Step = 3, 3, 1
-	keys = keys.With(
+	keys = keys.WithSpecs(
 		command.KeySpec{Access: "RW access delete", Index: 3},
 		command.KeySpec{Access: "RW access delete incomplete", Keyword: "KEYS", From: -2, Last: -1})
-	migrate := declare.Costing("This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the target instance. See the pages of these commands for time complexity. Also an O(N) data transfer between the two instances is performed.",
-		declare.Grouped("generic", declare.Hinted("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
+	migrate := declare.WithComplexity("This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the target instance. See the pages of these commands for time complexity. Also an O(N) data transfer between the two instances is performed.",
+		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
 			"Atomically transfer a key from a Redis instance to another one.", "2.6.0", command.AtLeast(6), command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, migrate))))
 	migrate.Keys = keys
-	restore := declare.Grouped("generic", declare.Node("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "An internal command for migrating keys in a cluster.", "3.0.0",
+	restore := declare.WithGroup("generic", declare.Node("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "An internal command for migrating keys in a cluster.", "3.0.0",
 		command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, restoreAsking))
 	restore.Keys = command.KeyAt(1).As("OW update")
 	return []sessionCommand{migrate, restore}
@@ -55,7 +54,7 @@ func restoreAsking(s *Session, args [][]byte) resp.Value {
 	}
 	args[0] = []byte(restore.Name)
 	e := s.svc.bySpec[restore]
-	if refusal := s.refuse(e, args); !refusal.IsNone() {
+	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		return refusal
 	}
 	s.stageCommand(e, args)
@@ -82,14 +81,14 @@ func migratedKeys(args [][]byte) (at []int) {
 	return at
 }
 
-// hideMigrated calls hide with the positions of the user name and the password in MIGRATE's arguments.
-func hideMigrated(args [][]byte, hide func(i int)) {
+// redactMigrate calls hide with the positions of the user name and the password in MIGRATE's arguments.
+func redactMigrate(args [][]byte, hide func(i int)) {
 	for i := 6; i < len(args) && !argv.Is(args[i], "KEYS"); i++ {
-		switch left := len(args) - i - 1; {
-		case argv.Is(args[i], "AUTH") && left >= 1:
+		switch remaining := len(args) - i - 1; {
+		case argv.Is(args[i], "AUTH") && remaining >= 1:
 			hide(i + 1)
 			i++
-		case argv.Is(args[i], "AUTH2") && left >= 2:
+		case argv.Is(args[i], "AUTH2") && remaining >= 2:
 			hide(i + 1)
 			hide(i + 2)
 			i += 2
@@ -100,25 +99,25 @@ func hideMigrated(args [][]byte, hide func(i int)) {
 // migration is a parsed MIGRATE.
 type migration struct {
 	client.Target
-	copies  bool // COPY: the keys are not deleted here
-	replace bool
-	keys    [][]byte
+	keepSource bool // COPY: the keys are not deleted here
+	replace    bool
+	keys       [][]byte
 }
 
-func parseMigration(args [][]byte) (m migration, fault resp.Value) {
+func parseMigration(args [][]byte) (m migration, errReply resp.Value) {
 	m.Address = net.JoinHostPort(string(args[1]), string(args[2]))
 	m.keys = [][]byte{args[3]}
 	for i := 6; i < len(args); i++ {
-		left := len(args) - i - 1
+		remaining := len(args) - i - 1
 		switch {
 		case argv.Is(args[i], "COPY"):
-			m.copies = true
+			m.keepSource = true
 		case argv.Is(args[i], "REPLACE"):
 			m.replace = true
-		case argv.Is(args[i], "AUTH") && left >= 1:
+		case argv.Is(args[i], "AUTH") && remaining >= 1:
 			m.Password = string(args[i+1])
 			i++
-		case argv.Is(args[i], "AUTH2") && left >= 2:
+		case argv.Is(args[i], "AUTH2") && remaining >= 2:
 			m.User, m.Password = string(args[i+1]), string(args[i+2])
 			i += 2
 		case argv.Is(args[i], "KEYS"):
@@ -136,31 +135,31 @@ func parseMigration(args [][]byte) (m migration, fault resp.Value) {
 	if !ok || !ok2 {
 		return m, argv.ErrNotInteger
 	}
-	m.DB, m.Within = db, time.Duration(min(timeout, int64(time.Hour/time.Millisecond)))*time.Millisecond
+	m.DB, m.Timeout = db, time.Duration(min(timeout, int64(time.Hour/time.Millisecond)))*time.Millisecond
 	if timeout <= 0 {
-		m.Within = migrateWithin
+		m.Timeout = migrateDefaultTimeout
 	}
 	return m, resp.None
 }
 
 func migrate(s *Session, args [][]byte) resp.Value {
-	m, fault := parseMigration(argv.Clone(args))
-	if !fault.IsNone() {
-		return fault
+	m, errReply := parseMigration(argv.Clone(args))
+	if !errReply.IsNone() {
+		return errReply
 	}
-	db, moves := s.db, &s.svc.moves
+	db, moves := s.db, &s.svc.migrations
 	if moves.Add(1) > migrateMax {
 		moves.Add(-1)
 		return resp.Error("BUSY " + strconv.Itoa(migrateMax) + " other clients of this node move keys; try again")
 	}
-	return s.laterBy(func(fn func()) { go fn() }, func() resp.Value {
+	return s.runDeferred(func(fn func()) { go fn() }, func() resp.Value {
 		defer moves.Add(-1)
 		return s.migrate(&m, db)
 	})
 }
 
-// dumped is a key that was read to be sent.
-type dumped struct {
+// dumpedKey is a key that was read to be sent.
+type dumpedKey struct {
 	guard   sm.Guard
 	payload []byte // nil if the key does not exist
 	ttl     int64  // milliseconds; 0 if the key does not expire
@@ -174,9 +173,9 @@ func (s *Session) migrate(m *migration, db uint32) resp.Value {
 	var to *client.Mover
 	var sent []sm.Guard
 	for _, key := range m.keys {
-		d, fault := s.dump(db, key)
-		if !fault.IsNone() {
-			return fault
+		d, errReply := s.dump(db, key)
+		if !errReply.IsNone() {
+			return errReply
 		}
 		if d.payload == nil {
 			continue
@@ -184,47 +183,47 @@ func (s *Session) migrate(m *migration, db uint32) resp.Value {
 		if to == nil {
 			var err error
 			if to, err = client.Move(m.Target); err != nil {
-				return migrateFault(err)
+				return migrateErrorReply(err)
 			}
 			defer to.Close()
 		}
 		if err := to.Restore(d.guard.Key, d.payload, d.ttl, m.replace); err != nil {
-			return s.migrated(m, to, sent, err) // the keys before this one may have arrived
+			return s.finishMigration(m, to, sent, err) // the keys before this one may have arrived
 		}
 		sent = append(sent, d.guard)
 	}
 	if to == nil {
 		return resp.Simple("NOKEY")
 	}
-	return s.migrated(m, to, sent, to.Flush())
+	return s.finishMigration(m, to, sent, to.Flush())
 }
 
 // dump reads a key, and makes a guard that fails if the key changes later.
-func (s *Session) dump(db uint32, key []byte) (d dumped, fault resp.Value) {
+func (s *Session) dump(db uint32, key []byte) (d dumpedKey, errReply resp.Value) {
 	op := readOp{s: s, db: db, proto: resp.RESP2}
 	op.run = func(view *keyspace.View) resp.Value {
-		d = dumped{}
+		d = dumpedKey{}
 		it, ok := view.Lookup(key)
 		if !ok {
 			return resp.OK()
 		}
-		d.guard = sm.Guard{DB: db, Key: key, Rev: it.Mod, Exact: true} // before Dump, which may release the lock for moments: a write in between has to fail the guard
+		d.guard = sm.Guard{DB: db, Key: key, Rev: it.Mod, Exact: true} // before Dump, which may release the lock briefly: a write in between must fail the guard
 		if ttl := view.TTL(it); ttl >= 0 {
 			d.ttl = max(ttl, 1)
 		}
 		d.payload, _ = view.Dump(key)
 		return resp.OK()
 	}
-	if reply := s.svc.readSlowly(&op, resp.RESP2, nil); reply[0][0] == '-' {
+	if reply := s.svc.readOnPool(&op, resp.RESP2, nil); reply[0][0] == '-' {
 		return d, resp.Raw(reply[0])
 	}
 	return d, resp.None
 }
 
-// migrated reads the replies to the keys in sent, and deletes the keys here that the other server has accepted. err is the error of sending, or nil.
-func (s *Session) migrated(m *migration, to *client.Mover, sent []sm.Guard, err error) resp.Value {
+// finishMigration reads the replies to the keys in sent, and deletes the keys here that the other server has accepted. err is the error of sending, or nil.
+func (s *Session) finishMigration(m *migration, to *client.Mover, sent []sm.Guard, err error) resp.Value {
 	var arrived []sm.Guard
-	fault := resp.None
+	errReply := resp.None
 	for _, guard := range sent {
 		_, readErr := to.Receive()
 		if readErr != nil && !client.Refused(readErr) {
@@ -233,29 +232,29 @@ func (s *Session) migrated(m *migration, to *client.Mover, sent []sm.Guard, err 
 		}
 		if readErr == nil {
 			arrived = append(arrived, guard)
-		} else if fault.IsNone() {
-			fault = resp.Error("ERR Target instance replied with error: " + words.OneLine(readErr.Error()))
+		} else if errReply.IsNone() {
+			errReply = resp.Error("ERR Target instance replied with error: " + words.OneLine(readErr.Error()))
 		}
 	}
 	changed := 0
-	if !m.copies {
+	if !m.keepSource {
 		var lost error
 		if changed, lost = s.svc.deleteUnchanged(s.clientName(), arrived); lost != nil {
 			return resp.Error("TIMEOUT outcome unknown: the other server has the keys, and they may still be here")
 		}
 	}
 	switch {
-	case !fault.IsNone():
-		return fault
+	case !errReply.IsNone():
+		return errReply
 	case err != nil:
-		return migrateFault(err)
+		return migrateErrorReply(err)
 	case changed > 0:
 		return resp.Error("ERR " + strconv.Itoa(changed) + " of the keys were written here while they were sent: they stay, and the other server has them as they were before")
 	}
 	return resp.OK()
 }
 
-func migrateFault(err error) resp.Value {
+func migrateErrorReply(err error) resp.Value {
 	var refused client.Refusal
 	if errors.As(err, &refused) {
 		return resp.Error("ERR Target instance replied with error: " + words.OneLine(string(refused)))

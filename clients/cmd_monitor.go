@@ -13,7 +13,7 @@ import (
 )
 
 func monitorCommands() []sessionCommand {
-	return []sessionCommand{declare.Costing("", declare.Node("MONITOR", "", "Listens for all requests received by the server in real-time.", "1.0.0", command.Exactly(1), declare.Operator|declare.Anytime, 0, monitor))}
+	return []sessionCommand{declare.WithComplexity("", declare.Node("MONITOR", "", "Listens for all requests received by the server in real-time.", "1.0.0", command.Exactly(1), declare.Operator|declare.Anytime, 0, monitor))}
 }
 
 // monitors are the sessions that see every command of this node. While there are none, a command only reads count.
@@ -52,7 +52,7 @@ func (m *monitors) remove(s *Session) {
 	}
 }
 
-// list returns the monitors. The slice stays as it is: add only writes behind its end, and remove makes a copy.
+// list returns the monitors. The slice does not change: add only writes beyond its end, and remove makes a copy.
 func (m *monitors) list() []*Session {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,15 +74,15 @@ func (s *Session) endMonitor() {
 	s.svc.monitors.remove(s)
 }
 
-// show sends a command that is about to run to all monitors. The commands of a transaction are shown before its EXEC.
+// feedMonitors sends a command that is about to run to all monitors. The commands of a transaction are shown before its EXEC.
 // Commands with the flag Admin are not shown.
-func (svc *Service) show(s *Session, e *entry, args [][]byte) {
+func (svc *Service) feedMonitors(s *Session, e *entry, args [][]byte) {
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
 	}
 	if e.name == "exec" && s.multi != nil && !s.multi.dirty {
 		for _, q := range s.multi.ops {
-			svc.show(s, q.entry, q.args)
+			svc.feedMonitors(s, q.entry, q.args)
 		}
 	}
 	line := monitorLine(time.Now(), s.db, s.info.remote, redact(svc.conf, e, args))
@@ -91,25 +91,25 @@ func (svc *Service) show(s *Session, e *entry, args [][]byte) {
 			continue
 		}
 		if m.loop == s.loop {
-			m.watches(line)
+			m.sendMonitorLine(line)
 			continue
 		}
 		m.loop.post(func() {
 			if !m.closed {
-				m.watches(line)
+				m.sendMonitorLine(line)
 			}
 		})
 	}
 }
 
-// watches sends one line to a monitor. A monitor that has too many unread replies is disconnected instead: other clients' commands cannot wait for it
+// sendMonitorLine sends one line to a monitor. A monitor that has too many unread replies is disconnected instead: other clients' commands cannot wait for it
 // to read, as its own commands would.
-func (s *Session) watches(line string) {
-	if s.unsent.held {
-		s.endBehindReplies()
+func (s *Session) sendMonitorLine(line string) {
+	if s.output.throttled {
+		s.closeAfterReplies()
 		return
 	}
-	s.tell(resp.Simple(line).Append(nil, s.proto))
+	s.sendMessage(resp.Simple(line).Append(nil, s.proto))
 }
 
 func monitorLine(now time.Time, db uint32, from string, args [][]byte) string {

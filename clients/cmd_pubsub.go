@@ -12,13 +12,13 @@ import (
 func pubsubCommands() []sessionCommand {
 	const flags = command.PubSub | command.Loading | command.Stale
 	one := func(name, syntax, summary, since, complexity string, arity command.Arity, flags command.Flags, f run) sessionCommand {
-		return declare.Costing(complexity, sessionCommand{Spec: declare.Spec(name, syntax, summary, since, "pubsub", arity, flags, acl.PubSub), Run: f})
+		return declare.WithComplexity(complexity, sessionCommand{Spec: declare.Spec(name, syntax, summary, since, "pubsub", arity, flags, acl.PubSub), Run: f})
 	}
 	sharded := func(c sessionCommand) sessionCommand {
 		c.Keys = command.KeysFromTo(1, -1, 1).As("not_key")
 		return c
 	}
-	help := declare.Grouped("pubsub", declare.Help[*Session]("6.2.0", "PUBSUB", 0,
+	help := declare.WithGroup("pubsub", declare.Help[*Session]("6.2.0", "PUBSUB", 0,
 		"CHANNELS [<pattern>]",
 		"    Return the currently active channels matching a <pattern> (default: '*').",
 		"NUMPAT",
@@ -35,18 +35,18 @@ func pubsubCommands() []sessionCommand {
 	container.Differs = "It tells of the node that is asked."
 	return []sessionCommand{
 		one("SUBSCRIBE", "channel [channel ...]", "Listens for messages published to channels.", "2.0.0",
-			"O(N) where N is the number of channels to subscribe to.", command.AtLeast(2), flags|command.NoScript, subscriber(byChannel, "subscribe")),
+			"O(N) where N is the number of channels to subscribe to.", command.AtLeast(2), flags|command.NoScript, subscribeHandler(byChannel, "subscribe")),
 		one("UNSUBSCRIBE", "[channel [channel ...]]", "Stops listening to messages posted to channels.", "2.0.0",
-			"O(N) where N is the number of clients already subscribed to a channel.", command.AtLeast(1), flags|command.NoScript, unsubscriber(byChannel, "unsubscribe")),
+			"O(N) where N is the number of clients already subscribed to a channel.", command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byChannel, "unsubscribe")),
 		one("PSUBSCRIBE", "pattern [pattern ...]", "Listens for messages published to channels that match one or more patterns.", "2.0.0",
-			"O(N) where N is the number of patterns the client is already subscribed to.", command.AtLeast(2), flags|command.NoScript, subscriber(byPattern, "psubscribe")),
+			"O(N) where N is the number of patterns the client is already subscribed to.", command.AtLeast(2), flags|command.NoScript, subscribeHandler(byPattern, "psubscribe")),
 		one("PUNSUBSCRIBE", "[pattern [pattern ...]]", "Stops listening to messages published to channels that match one or more patterns.", "2.0.0",
 			"O(N+M) where N is the number of patterns the client is already subscribed and M is the number of total patterns subscribed in the system (by any client).",
-			command.AtLeast(1), flags|command.NoScript, unsubscriber(byPattern, "punsubscribe")),
+			command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byPattern, "punsubscribe")),
 		sharded(one("SSUBSCRIBE", "shardchannel [shardchannel ...]", "Listens for messages published to shard channels.", "7.0.0",
-			"O(N) where N is the number of shard channels to subscribe to.", command.AtLeast(2), flags|command.NoScript, subscriber(byShard, "ssubscribe"))),
+			"O(N) where N is the number of shard channels to subscribe to.", command.AtLeast(2), flags|command.NoScript, subscribeHandler(byShard, "ssubscribe"))),
 		sharded(one("SUNSUBSCRIBE", "[shardchannel [shardchannel ...]]", "Stops listening to messages posted to shard channels.", "7.0.0",
-			"O(N) where N is the number of clients already subscribed to a shard channel.", command.AtLeast(1), flags|command.NoScript, unsubscriber(byShard, "sunsubscribe"))),
+			"O(N) where N is the number of clients already subscribed to a shard channel.", command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byShard, "sunsubscribe"))),
 		{Spec: container, Subcommands: []sessionCommand{
 			one("CHANNELS", "[pattern]", "Returns the active channels.", "2.8.0",
 				"O(N) where N is the number of active channels, and assuming constant time pattern matching (relatively short channels and patterns)",
@@ -64,8 +64,8 @@ func pubsubCommands() []sessionCommand {
 	}
 }
 
-// subscriber returns the handler of SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
-func subscriber(kind hearing, word string) run {
+// subscribeHandler returns the handler of SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
+func subscribeHandler(kind subKind, word string) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		if s.exec != nil && kind == byShard {
 			return resp.Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
@@ -79,9 +79,9 @@ func subscriber(kind hearing, word string) run {
 	}
 }
 
-// unsubscriber returns the handler of UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE. A client without subscriptions gets
+// unsubscribeHandler returns the handler of UNSUBSCRIBE, PUNSUBSCRIBE or SUNSUBSCRIBE. A client without subscriptions gets
 // one confirmation, with null for the channel.
-func unsubscriber(kind hearing, word string) run {
+func unsubscribeHandler(kind subKind, word string) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		var pushes []byte
 		push := func(name resp.Value, n int) {
@@ -96,13 +96,13 @@ func unsubscriber(kind hearing, word string) run {
 			}
 		}
 		if len(pushes) == 0 {
-			push(resp.Null(), s.subscribedTo(kind))
+			push(resp.Null(), s.subscriptionCount(kind))
 		}
 		return s.confirm(pushes)
 	}
 }
 
-func channelsOf(kind hearing) run {
+func channelsOf(kind subKind) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		pattern := []byte("*")
 		switch len(args) {
@@ -120,7 +120,7 @@ func channelsOf(kind hearing) run {
 	}
 }
 
-func countSubscribers(kind hearing) run {
+func countSubscribers(kind subKind) run {
 	return func(s *Session, args [][]byte) resp.Value {
 		list := make([]resp.Value, 0, 2*(len(args)-2))
 		for _, name := range args[2:] {

@@ -57,13 +57,13 @@ func readAt(s *Session, args [][]byte) resp.Value {
 	if !ok {
 		return argv.ErrNotInteger
 	}
-	e, fault := s.svc.lookup(s.loop.commandOf(args[2]), args[2:])
+	e, errReply := s.svc.lookup(s.loop.commandOf(args[2]), args[2:])
 	if e == nil {
-		return fault
+		return errReply
 	}
-	if e = e.form(args[2:]); e.Read == nil || e.Write != nil || e.Flags&command.PresentOnly != 0 {
+	if e = e.form(args[2:]); e.Read == nil || e.Write != nil || e.Flags&command.NoHistory != 0 {
 		return resp.Error("ERR AT takes a read command on keys")
 	}
-	s.readLong(s.ownRead(readOp{db: s.db, proto: s.proto, entry: e, args: args[2:], rev: rev, past: true}))
+	s.readLong(s.sessionRead(readOp{db: s.db, proto: s.proto, entry: e, args: args[2:], rev: rev, atRevision: true}))
 	return resp.None
 }

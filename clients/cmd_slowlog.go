@@ -18,15 +18,15 @@ const slowlogGetDefault = 10
 func slowlogCommands() []sessionCommand {
 	const flags = command.Admin | declare.Anytime
 	everyNode := func(policy string, c sessionCommand) sessionCommand {
-		c = declare.Hinted("request_policy:all_nodes", c)
+		c = declare.WithTip("request_policy:all_nodes", c)
 		if policy != "" {
-			c = declare.Hinted(policy, c)
+			c = declare.WithTip(policy, c)
 		}
 		return c
 	}
 	const varies = "nondeterministic_output"
 	return []sessionCommand{declare.Node("SLOWLOG", "", "A container for slow log commands.", "2.2.12", command.AtLeast(2), 0, 0, nil,
-		declare.Hinted(varies, everyNode("", declare.Costing("O(N) where N is the number of entries returned",
+		declare.WithTip(varies, everyNode("", declare.WithComplexity("O(N) where N is the number of entries returned",
 			declare.Node("GET", "[count]", "Returns the slow log's entries.", "2.2.12", command.AtLeast(2), flags, 0, slowlogGet)))),
 		declare.Help[*Session]("6.2.0", "SLOWLOG", 0,
 			"GET [<count>]",
@@ -38,8 +38,8 @@ func slowlogCommands() []sessionCommand {
 			"    Return the length of the slowlog.",
 			"RESET",
 			"    Reset the slowlog."),
-		declare.Hinted(varies, everyNode("response_policy:agg_sum", declare.Node("LEN", "", "Returns the number of entries in the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogLen))),
-		everyNode("response_policy:all_succeeded", declare.Costing("O(N) where N is the number of entries in the slowlog",
+		declare.WithTip(varies, everyNode("response_policy:agg_sum", declare.Node("LEN", "", "Returns the number of entries in the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogLen))),
+		everyNode("response_policy:all_succeeded", declare.WithComplexity("O(N) where N is the number of entries in the slowlog",
 			declare.Node("RESET", "", "Clears all entries from the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogReset))),
 	)}
 }
@@ -64,9 +64,9 @@ func (s *Session) noteCommand(log *diagnostics.CommandLog, e *entry, args [][]by
 	if len(args) == 0 {
 		args = bytes.Split([]byte(e.name), []byte("|"))
 	}
-	log.Note(diagnostics.LoggedCommand{
-		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args), More: s.large.droppedArgs(e),
-		Client: s.info.remote, Name: loaded(s.info.name.Load(), ""),
+	log.Record(diagnostics.LoggedCommand{
+		At: time.Now(), Cost: cost, Args: redact(s.svc.conf, e, args), OmittedArgs: s.large.droppedArgs(e),
+		Client: s.info.remote, Name: stringOr(s.info.name.Load(), ""),
 	})
 }
 
@@ -106,7 +106,7 @@ func redact(c *conf.Set, e *entry, args [][]byte) [][]byte {
 			}
 		}
 	case "migrate":
-		hideMigrated(args, hide)
+		redactMigrate(args, hide)
 	}
 	if hidden == nil {
 		return args

@@ -22,7 +22,9 @@ import (
 //	redis-server            REPLCONF listening-port, REPLCONF capa, PSYNC                   all refused but REPLCONF capa
 func syncCommands() []sessionCommand {
 	replconf := declare.Node("REPLCONF", "", "An internal command for configuring the replication stream.", "3.0.0", command.AtLeast(1), declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf)
-	all := func(c sessionCommand) sessionCommand { return declare.Costing("O(N) with N keys and elements", c) }
+	all := func(c sessionCommand) sessionCommand {
+		return declare.WithComplexity("O(N) with N keys and elements", c)
+	}
 	return []sessionCommand{
 		all(declare.Node("SYNC", "", "Sends a copy of all data as a file of Redis.", "1.0.0", command.Exactly(1), declare.Operator|command.NoMulti, acl.Dangerous, syncAll)),
 		all(declare.Node("PSYNC", "replicationid offset", "Sends a copy of all data as a file of Redis, after REPLCONF rdb-only 1.", "2.8.0", command.AtLeast(3), declare.Operator|command.NoMulti, acl.Dangerous, partialSync)),
@@ -30,9 +32,9 @@ func syncCommands() []sessionCommand {
 	}
 }
 
-// replicaSays holds what a client has declared by REPLCONF.
-type replicaSays struct {
-	follows     bool // it is a replica that wants the stream of commands
+// replconfState holds what a client has declared by REPLCONF.
+type replconfState struct {
+	wantsStream bool // it is a replica that wants the stream of commands
 	rdbOnly     bool
 	filtered    bool // it has sent REPLCONF rdb-filter-only
 	noData      bool // the file is to have no keys
@@ -40,14 +42,14 @@ type replicaSays struct {
 	eof         bool // it can read a file whose length is not sent first
 }
 
-// noStream also tells a node that is to follow this one what it has found: see redisrepl.ErrRedoubt.
+// noStream also lets a node that tries to replicate from this one recognize a Redoubt server: see redisrepl.ErrRedoubt.
 const noStream = "there is no stream of commands that a replica of Redis could follow: nodes of Redoubt join a cluster with --join, and redis-cli --rdb gets a copy of the data"
 
 // PSYNC is refused with the code NOMASTERLINK: a replica of Redis then logs the text and tries again after a second. After any other code it
 // sends SYNC, and when that is refused too, it starts again at once, for ever.
 var (
-	errFollow  = resp.Error("ERR " + noStream)
-	errNoPsync = resp.Error("NOMASTERLINK " + noStream)
+	errNoStream = resp.Error("ERR " + noStream)
+	errNoPsync  = resp.Error("NOMASTERLINK " + noStream)
 )
 
 // replicaConf runs REPLCONF, which has the options of Redis.
@@ -62,13 +64,13 @@ func replicaConf(s *Session, args [][]byte) resp.Value {
 			if _, ok := keyspace.ParseInt(value); !ok {
 				return argv.ErrNotInteger
 			}
-			s.replica.follows = true
-			return errFollow
+			s.replconf.wantsStream = true
+			return errNoStream
 		case argv.Is(option, "IP-ADDRESS"):
-			s.replica.follows = true
-			return errFollow
+			s.replconf.wantsStream = true
+			return errNoStream
 		case argv.Is(option, "CAPA"):
-			s.replica.eof = s.replica.eof || argv.Is(value, "EOF")
+			s.replconf.eof = s.replconf.eof || argv.Is(value, "EOF")
 		case argv.Is(option, "ACK"), argv.Is(option, "GETACK"):
 			return resp.None // no client gets a reply to these
 		case argv.Is(option, "RDB-ONLY"):
@@ -79,10 +81,10 @@ func replicaConf(s *Session, args [][]byte) resp.Value {
 			case n < 0 || n > 1:
 				return resp.Error("ERR value is out of range, value must between 0 and 1")
 			}
-			s.replica.rdbOnly = n == 1
+			s.replconf.rdbOnly = n == 1
 		case argv.Is(option, "RDB-FILTER-ONLY"):
-			if fault := s.replica.filter(value); !fault.IsNone() {
-				return fault
+			if errReply := s.replconf.filter(value); !errReply.IsNone() {
+				return errReply
 			}
 		default:
 			return resp.Error("ERR Unrecognized REPLCONF option: " + argv.Clip(option, 128))
@@ -92,7 +94,7 @@ func replicaConf(s *Session, args [][]byte) resp.Value {
 }
 
 // filter runs REPLCONF rdb-filter-only. list names what the file is to contain.
-func (r *replicaSays) filter(list []byte) (fault resp.Value) {
+func (r *replconfState) filter(list []byte) (errReply resp.Value) {
 	words, err := conf.SplitArgs(string(list))
 	if err != nil {
 		return resp.Error("ERR Missing rdb-filter-only values")
@@ -108,8 +110,8 @@ func (r *replicaSays) filter(list []byte) (fault resp.Value) {
 }
 
 func syncAll(s *Session, _ [][]byte) resp.Value {
-	if s.replica.follows || s.replica.noData && s.replica.noFunctions {
-		return errFollow
+	if s.replconf.wantsStream || s.replconf.noData && s.replconf.noFunctions {
+		return errNoStream
 	}
 	return s.startExport("")
 }
@@ -120,8 +122,8 @@ func partialSync(s *Session, args [][]byte) resp.Value {
 	if _, ok := keyspace.ParseInt(args[2]); !ok {
 		return argv.ErrNotInteger
 	}
-	if s.replica.follows || !s.replica.rdbOnly {
-		s.replica.follows = true // so that a SYNC after this is refused too
+	if s.replconf.wantsStream || !s.replconf.rdbOnly {
+		s.replconf.wantsStream = true // so that a SYNC after this is refused too
 		return errNoPsync
 	}
 	return s.startExport(fmt.Sprintf("+FULLRESYNC %040x %d\r\n", s.svc.replica.Cluster(), s.svc.replica.Applied()))
@@ -129,14 +131,14 @@ func partialSync(s *Session, args [][]byte) resp.Value {
 
 // startExport begins to send a copy of all data. The client gets head first, then the file's length, then the file.
 func (s *Session) startExport(head string) resp.Value {
-	if s.replica.filtered && !s.replica.eof {
+	if s.replconf.filtered && !s.replconf.eof {
 		return resp.Error("ERR Filtered replica requires EOF capability")
 	}
-	x := &export{s: s, head: head, taken: make(chan struct{}, 1)}
-	x.life, x.end = context.WithCancel(s.svc.life)
-	go x.run(s.Peer(), s.replica.noData)
+	x := &export{s: s, head: head, drained: make(chan struct{}, 1)}
+	x.ctx, x.cancel = context.WithCancel(s.svc.ctx)
+	go x.run(s.Peer(), s.replconf.noData)
 	s.export = x
 	s.setFlag(flagReplica, true)
-	s.wait()
+	s.suspend()
 	return resp.None
 }

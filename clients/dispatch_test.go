@@ -2,8 +2,7 @@ package clients
 
 import "testing"
 
-// TestSubcommandsAreASCII: letters that only Unicode takes for K and S are no part of a subcommand's name. Apply does not know such a one, and
-// would stop on every member, again at each start.
+// TestSubcommandsAreASCII: letters that only Unicode folds to K and S do not match a subcommand's name. Apply would not recognize such a name, and would stop on every member, again at each startup.
 func TestSubcommandsAreASCII(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("LEASE \u212aEEPALIVE 1", "(error) ERR unknown subcommand '\u212aEEPALIVE'. Try LEASE HELP.")

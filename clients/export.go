@@ -11,50 +11,49 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// This file sends a client the copy of all data that it has asked for by SYNC. The node writes the file: see Node.Export.
+// This file sends a client the copy of all data that it requested with SYNC. The node writes the file: see Node.Export.
 
 // Limits of sending an export.
 const (
-	exportPing    = 5 * time.Second // between the newlines that tell the client to wait while the file is written
-	exportIdleMax = time.Minute     // for the client to take a piece; the default of Redis' repl-timeout
-	exportPiece   = 256 << 10       // bytes read from the file and sent at a time
-	exportUnsent  = 64 << 10        // the next piece is read when at most this many bytes of the last one are unsent
+	exportKeepaliveInterval = 5 * time.Second // between the newlines that tell the client to wait while the file is written
+	exportIdleMax           = time.Minute     // for the client to read a piece; the default of Redis' repl-timeout
+	exportPieceBytes        = 256 << 10       // bytes read from the file and sent at a time
+	exportUnsentMax         = 64 << 10        // the next piece is read when at most this many bytes of the last one are unsent
 )
 
-// export is a copy of all data on its way to a client. Its goroutine has the file written, and hands it to the session's loop piece by piece.
+// export is a copy of all data that is being sent to a client. Its goroutine asks the node to write the file, and passes it to the session's loop piece by piece.
 type export struct {
 	s    *Session
-	head string // sent in front of the file's length
+	head string // sent before the file's length
 
-	life  context.Context // ends when the client has gone, or the service closes
-	end   context.CancelFunc
-	taken chan struct{} // gets a value when the client has taken nearly all of the last piece
+	ctx     context.Context // canceled when the client disconnects, or the service closes
+	cancel  context.CancelFunc
+	drained chan struct{} // signalled when the client has read nearly all of the last piece
 
-	waiting bool // the goroutine waits for taken. Only the session's loop uses this field
+	waiting bool // the goroutine waits for drained. Only the session's loop uses this field
 }
 
-// run sends the file, on the export's own goroutine. While the file is written, the client gets newlines, so that it does not take the server for dead.
+// run sends the file, on the export's own goroutine. While the file is being written, the client gets newlines as keepalives.
 func (x *export) run(to Peer, noKeys bool) {
-	defer x.end()
+	defer x.cancel()
 	svc := x.s.svc
-	endPings := repeat(exportPing, func() {
+	endPings := repeat(exportKeepaliveInterval, func() {
 		x.s.loop.post(func() { x.s.exportBytes([]byte("\n")) })
 	})
-	file, fault := svc.node.Export(x.life, to, noKeys)
+	file, errReply := svc.node.Export(x.ctx, to, noKeys)
 	endPings()
-	if !fault.IsNone() {
-		x.s.loop.post(func() { x.s.exportFailed(fault) })
+	if !errReply.IsNone() {
+		x.s.loop.post(func() { x.s.exportFailed(errReply) })
 		return
 	}
 	defer file.Close()
 	if err := x.send(file); err != nil {
-		svc.log.Warn("a copy was not sent to its end", "client", to.ID, "err", err)
+		svc.log.Warn("sending a copy of the data to a client failed", "client", to.ID, "err", err)
 	}
 	x.s.loop.post(x.s.exportDone)
 }
 
-// repeat calls do once every period, on a goroutine of its own, until end is called. end returns when no call of do can follow: run needs this, since the client
-// would take a late newline for a byte of the file.
+// repeat calls do once per period, on its own goroutine, until end is called. end returns only when no further call of do is possible. run relies on this, because the client would mistake a delayed newline for a byte of the file.
 func repeat(period time.Duration, do func()) (end func()) {
 	stop := make(chan struct{})
 	var ended sync.WaitGroup
@@ -85,14 +84,14 @@ func (x *export) send(file io.ReadSeeker) error {
 	if err != nil {
 		return err
 	}
-	piece := make([]byte, exportPiece)
+	piece := make([]byte, exportPieceBytes)
 	head := append(piece[:0], fmt.Sprintf("%s$%d\r\n", x.head, size)...)
 	for next := head; ; {
 		x.s.loop.post(func() {
 			x.waiting = true
 			x.s.exportBytes(next)
 		})
-		if err := x.awaitTaken(); err != nil {
+		if err := x.awaitDrained(); err != nil {
 			return err
 		}
 		n, err := file.Read(piece)
@@ -106,17 +105,17 @@ func (x *export) send(file io.ReadSeeker) error {
 	}
 }
 
-// awaitTaken returns when the client has taken nearly all of the last piece. It fails after exportIdleMax.
-func (x *export) awaitTaken() error {
+// awaitDrained returns when the client has read nearly all of the last piece. It fails after exportIdleMax.
+func (x *export) awaitDrained() error {
 	idle := time.NewTimer(exportIdleMax)
 	defer idle.Stop()
 	select {
-	case <-x.taken:
+	case <-x.drained:
 		return nil
-	case <-x.life.Done():
+	case <-x.ctx.Done():
 		return errors.New("the client has gone")
 	case <-idle.C:
-		return fmt.Errorf("the client took less than %d KiB in %v", exportPiece>>10, exportIdleMax)
+		return fmt.Errorf("the client took less than %d KiB in %v", exportPieceBytes>>10, exportIdleMax)
 	}
 }
 
@@ -127,32 +126,31 @@ func (s *Session) exportBytes(b []byte) {
 	if s.closed {
 		return
 	}
-	s.out = append(s.room(), b...)
-	s.loop.touch(s)
+	s.out = append(s.outBuffer(), b...)
+	s.loop.markDirty(s)
 }
 
-// exportTaken lets the export go on if the client has taken nearly all of the last piece. Otherwise it checks the socket again later, since
-// not every transport reports when its client has taken bytes.
-func (s *Session) exportTaken() {
+// checkExportDrained lets the export continue if the client has read nearly all of the last piece. Otherwise it checks the socket again later, because not every transport reports when its client has read bytes.
+func (s *Session) checkExportDrained() {
 	if !s.export.waiting {
 		return
 	}
-	if s.conn.Buffered() > exportUnsent {
-		s.linger()
+	if s.conn.Buffered() > exportUnsentMax {
+		s.pollSocketSoon()
 		return
 	}
 	s.export.waiting = false
-	s.export.taken <- struct{}{}
+	s.export.drained <- struct{}{}
 }
 
-// exportFailed sends an error in place of the file.
-func (s *Session) exportFailed(fault resp.Value) {
+// exportFailed sends an error instead of the file.
+func (s *Session) exportFailed(errReply resp.Value) {
 	if s.closed {
 		return
 	}
 	s.endExport()
-	s.finish(fault)
-	s.loop.touch(s)
+	s.finish(errReply)
+	s.loop.markDirty(s)
 }
 
 // exportDone closes the connection, since nothing follows the file.
@@ -163,11 +161,11 @@ func (s *Session) exportDone() {
 	s.endExport()
 	s.closing = true // commands that the client has sent meanwhile are not run
 	s.finish(resp.None)
-	s.loop.touch(s)
+	s.loop.markDirty(s)
 }
 
 func (s *Session) endExport() {
 	s.export = nil
-	s.late.start = s.svc.mono() // the time in which the client read the file is no part of the command's duration
+	s.deferredCmd.start = s.svc.mono() // the time that the client took to read the file is not part of the command's duration
 	s.setFlag(flagReplica, false)
 }

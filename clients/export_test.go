@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestSignsOfLifeEnd before the file begins, which one of them would spoil: their end waits for one that is under way.
-func TestSignsOfLifeEnd(t *testing.T) {
+// TestKeepalivesStop: keepalives stop before the file starts, because one would corrupt it. Stopping waits for a keepalive in progress.
+func TestKeepalivesStop(t *testing.T) {
 	begun, goOn := make(chan struct{}, 1), make(chan struct{})
 	var ended atomic.Bool
 	end := repeat(time.Microsecond, func() {

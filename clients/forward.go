@@ -21,30 +21,30 @@ var (
 )
 
 // forward sends a command whose slot is n to its shard. Other commands of the session wait for the reply.
-func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) fate {
+func (s *Session) forward(t *slot.Table, n int, e *entry, args [][]byte) routing {
 	switch queues := s.multi != nil && e.name != "exec"; {
 	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
-		return s.turnAway(e, args, errForwardedMulti)
-	case queues, n == slot.None && shards.ForAll[e.name] == nil, !s.mayRun(e):
-		return goesOn
+		return s.rejectOrDeny(e, args, errForwardedMulti)
+	case queues, n == slot.None && shards.ForAll[e.name] == nil, !s.allowedWhileSubscribed(e):
+		return routeLocal
 	case s.pendingWrites+s.pendingReads > 0:
-		return heldBack
+		return routeParked
 	case s.cache != nil:
-		return s.turnAway(e, args, errForwardedCache)
+		return s.rejectOrDeny(e, args, errForwardedCache)
 	}
 	if denial := s.denial(e, args); !denial.IsNone() {
 		return s.reject(e, denial)
 	}
-	if e.name == "exec" && slices.ContainsFunc(s.multi.ops, s.blocksForwarding) { // queued before the group became a shard
-		return s.reject(e, s.endedBy(args, errForwardedMulti))
+	if e.name == "exec" && slices.ContainsFunc(s.multi.ops, s.preventsForwarding) { // queued before the group became a shard
+		return s.reject(e, s.refusalReply(args, errForwardedMulti))
 	}
-	s.sendErrand(t, e, s.errand(n, e, args))
-	return answered
+	s.sendForwarded(t, e, s.newForwardedRequest(n, e, args))
+	return routeAnswered
 }
 
-// forwards reports whether the session's commands go to other nodes if the group is a shard. The console shows the keys of this shard.
-func (s *Session) forwards() bool {
-	return s.svc.forwards && !s.sharding.upstream && s.loop != s.svc.net.inside
+// shouldForward reports whether the session's commands go to other nodes if the group is a shard. The console's commands do not: it shows the keys of this shard.
+func (s *Session) shouldForward() bool {
+	return s.svc.forwards && !s.sharding.forwardedHere && s.loop != s.svc.net.inProcess
 }
 
 // forwardableInMulti reports whether a command whose slot is n may be part of a forwarded transaction. Others would concern one shard
@@ -59,61 +59,61 @@ func forwardableInMulti(e *entry, n int) bool {
 	return true
 }
 
-func (s *Session) blocksForwarding(q queued) bool {
+func (s *Session) preventsForwarding(q queuedCommand) bool {
 	n, _ := s.svc.slotWith(q.entry, q.args, slot.None)
 	return !forwardableInMulti(q.entry, n)
 }
 
-// sendErrand makes the session wait for the reply to an errand.
-func (s *Session) sendErrand(t *slot.Table, e *entry, errand *shards.Errand) {
+// sendForwarded forwards a request, and makes the session wait for the reply.
+func (s *Session) sendForwarded(t *slot.Table, e *entry, request *shards.ForwardedRequest) {
 	h, forAll := &s.sharding, shards.ForAll[e.name]
 	if h.forwarder == nil {
 		h.forwarder = s.svc.node.Shards.NewForwarder()
 	}
-	if h.blocks = errand.Wait != nil; s.ended {
-		h.sideEnded()
+	if h.forwardingBlocking = request.Wait != nil; s.inputClosed {
+		h.onHalfClose()
 	}
 	f := h.forwarder
-	s.laterBy(s.svc.node.Shards.Go, func() resp.Value {
+	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {
 		if forAll != nil {
-			return forAll(f, t, errand)
+			return forAll(f, t, request)
 		}
-		return f.Do(errand)
+		return f.Do(request)
 	})
 }
 
-// errand describes a command for the forwarder. For EXEC it ends the transaction. For WATCH it notes the key, by which EXEC finds the slot.
-func (s *Session) errand(n int, e *entry, args [][]byte) *shards.Errand {
-	errand := &shards.Errand{
-		Caller: shards.Caller{User: []byte(s.user().Name), Name: loaded(s.info.name.Load(), ""), DB: s.db, Proto: s.proto, Stale: s.stale},
+// newForwardedRequest describes a command for the forwarder. For EXEC it ends the transaction. For WATCH it records the key, from which EXEC finds the slot.
+func (s *Session) newForwardedRequest(n int, e *entry, args [][]byte) *shards.ForwardedRequest {
+	request := &shards.ForwardedRequest{
+		Caller: shards.Caller{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto, Stale: s.staleReads},
 		Slot:   n, Exec: e.name == "exec", Watch: e.name == "watch" || e.name == "watchrev", Watching: len(s.watched) > 0,
 	}
-	if errand.Exec {
+	if request.Exec {
 		for _, q := range s.multi.ops {
-			q.args[0] = bytes.TrimLeft(q.args[0], " ") // the other node knows itself whether its memory is short
-			errand.Commands = append(errand.Commands, q.args)
+			q.args[0] = bytes.TrimLeft(q.args[0], " ") // the other node decides for itself whether it is out of memory
+			request.Commands = append(request.Commands, q.args)
 		}
 		s.endMulti()
-		return errand
+		return request
 	}
-	errand.Commands, errand.Reads = [][][]byte{argv.Clone(args)}, e.Read != nil && e.Write == nil
-	if e.Flags&command.Blocking != 0 && e.Waits(args) {
-		errand.Wait = &shards.Wait{Spec: e.Spec, Deadline: deadlineOf(e, args)}
+	request.Commands, request.ReadOnly = [][][]byte{argv.Clone(args)}, e.Read != nil && e.Write == nil
+	if e.Flags&command.Blocking != 0 && e.Blocks(args) {
+		request.Wait = &shards.Wait{Spec: e.Spec, Deadline: deadlineOf(e, args)}
 	}
-	if errand.Watch {
+	if request.Watch {
 		s.watch([]sm.Guard{{DB: s.db, Key: bytes.Clone(args[1])}})
 	}
-	return errand
+	return request
 }
 
-// sideEnded is called when the client sends no more. It may be gone, so no blocking command may take elements for it.
-func (h *sharding) sideEnded() {
-	if h.blocks {
-		h.end()
+// onHalfClose is called when the client stops sending. It may be gone, so no blocking command may take elements for it.
+func (h *sharding) onHalfClose() {
+	if h.forwardingBlocking {
+		h.closeForwarder()
 	}
 }
 
-func (h *sharding) end() {
+func (h *sharding) closeForwarder() {
 	if h.forwarder != nil {
 		h.forwarder.Close()
 	}
@@ -125,7 +125,7 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	if json.Unmarshal(text, &c) != nil || c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
 		return resp.Error("ERR this node cannot act for that client")
 	}
-	if !s.svc.node.Shards.IsMeant(t, c.Group) {
+	if !s.svc.node.Shards.IsIntendedGroup(t, c.Group) {
 		return resp.Error("ERR a restored group has replaced this one")
 	}
 	a := s.svc.users.Find(string(c.User))
@@ -133,9 +133,9 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 		return resp.Error("ERR this shard does not know the user")
 	}
 	s.logIn(a)
-	s.selects(c.DB)
-	s.sharding.upstream, s.proto, s.stale = true, c.Proto, c.Stale
-	s.sharding.wantsReports, s.sharding.ticket = c.Reports, c.Ticket
+	s.setDB(c.DB)
+	s.sharding.forwardedHere, s.proto, s.staleReads = true, c.Proto, c.Stale
+	s.sharding.wantsReports, s.sharding.ticket = c.AcceptsReports, c.Ticket
 	s.info.proto.Store(int32(c.Proto))
 	if s.info.name.Store(nil); c.Name != "" {
 		s.info.name.Store(&c.Name)

@@ -12,8 +12,7 @@ import (
 
 // This file has the sessions' part in forwarded blocking commands: see shards/forward_blocking.go.
 
-// leaderlessReportsMax is after how many reports without a leader a member gives a forwarded command
-// back. The other members may have a leader, and elements that this one does not see.
+// leaderlessReportsMax is the number of reports without a leader after which a member returns a forwarded command to its sender. The other members may have a leader, and elements that this one does not see.
 const leaderlessReportsMax = 3
 
 // reporter sends the status of a waiting command to the node that has forwarded it.
@@ -46,19 +45,19 @@ func (b *waiter) reportAgain() {
 	}
 	r.timer.Reset(shards.ReportEvery)
 	b.report()
-	if r.leaderless++; b.s.svc.replica.Leader().Known || b.reads && b.s.stale {
+	if r.leaderless++; b.s.svc.replica.Leader().Known || b.readOnly && b.s.staleReads {
 		r.leaderless = 0
 	}
 	if r.leaderless >= leaderlessReportsMax {
-		b.end(commit.NoQuorum.Append(nil, b.proto), nil)
+		b.cancel(commit.NoQuorum.Append(nil, b.proto), nil)
 	}
 }
 
 func (b *waiter) report() {
-	state := b.shardState() // before the look at the tries: a later try is applied after this state
+	state := b.shardState() // before checking for retries: a later retry is applied after this state
 	w := &b.s.svc.waiters
 	w.mu.Lock()
-	if b.listed && !b.trying && state != nil {
+	if b.registered && !b.retrying && state != nil {
 		b.reporter.unserved = state
 	}
 	w.mu.Unlock()
@@ -66,10 +65,9 @@ func (b *waiter) report() {
 	b.s.push(status.Report())
 }
 
-// shardState returns the present state, from which another member can tell later whether the command
-// may have been served. It is nil if none could tell.
+// shardState returns the current state, from which another member can later determine whether the command may have been served. It returns nil if that cannot be determined.
 func (b *waiter) shardState() *shards.Unserved {
-	if b.reads || b.claims {
+	if b.readOnly || b.claimsIdle {
 		return nil
 	}
 	m := b.s.svc.machine
@@ -80,7 +78,7 @@ func (b *waiter) shardState() *shards.Unserved {
 	state := &shards.Unserved{Revision: m.Space().Store.Revision()}
 	if b.typ == mvcc.Stream {
 		view := m.View(b.db, m.LogTime(), false)
-		if state.Delivered = view.LastDelivered(b.e.WaitKeys(b.args), []byte(b.group)); state.Delivered == nil || view.Need() != 0 {
+		if state.Delivered = view.LastDelivered(b.e.BlockingKeys(b.args), []byte(b.group)); state.Delivered == nil || view.Need() != 0 {
 			return nil
 		}
 	}
@@ -94,33 +92,30 @@ func (b *waiter) status() shards.WaitStatus {
 	return shards.WaitStatus{Ticket: b.seq, IDs: b.resolvedIDs, Unserved: b.reporter.unserved}
 }
 
-// noteResolved keeps the ids of an XREAD that named "$" or "+". No read may be under way.
-func (b *waiter) noteResolved() {
-	if b.reads && b.resolvedIDs == nil && !slices.EqualFunc(b.args, b.sent, bytes.Equal) {
+// saveResolvedIDs saves the IDs of an XREAD that named "$" or "+". No read may be in flight.
+func (b *waiter) saveResolvedIDs() {
+	if b.readOnly && b.resolvedIDs == nil && !slices.EqualFunc(b.args, b.originalArgs, bytes.Equal) {
 		b.resolvedIDs = b.args[len(b.args)-len(b.keys):]
 	}
 }
 
-// followSlot forwards a command whose reply would be a redirection, and reports whether it has. That
-// is needed for a plain client, which began to wait before the group became a shard. A cluster
-// client is redirected only if it loses nothing by sending the command again: no part of a timeout,
-// and no position in a stream.
-func (b *waiter) followSlot(reply []byte) bool {
+// forwardRedirected forwards a command whose reply would be a redirection, and reports whether it did. A non-cluster client needs this if it started waiting before the group became a shard. A cluster client is redirected only if sending the command again loses nothing: neither the elapsed part of a timeout, nor a position in a stream.
+func (b *waiter) forwardRedirected(reply []byte) bool {
 	s, t := b.s, b.s.svc.machine.Slots()
-	if !isRedirection(reply) || t == nil || s.sharding.upstream || s.closed || s.ended || s.cache != nil || b.follows != nil || len(b.told) > 0 {
+	if !isRedirection(reply) || t == nil || s.sharding.forwardedHere || s.closed || s.inputClosed || s.cache != nil || b.feedRequest != nil || len(b.onDone) > 0 {
 		return false
 	}
-	if !s.forwards() && (!b.waits || b.deadline.IsZero() && b.resolvedIDs == nil) {
+	if !s.shouldForward() && (!b.blocked || b.deadline.IsZero() && b.resolvedIDs == nil) {
 		return false
 	}
-	n, err := s.slotOf(b.e, b.sent)
+	n, err := s.slotOf(b.e, b.originalArgs)
 	if err != nil {
 		return false
 	}
-	errand := s.errand(n, b.e, b.sent)
-	errand.Wait.Deadline, errand.Wait.Status = b.deadline, b.status()
-	b.forget(false)
-	s.blocked, s.late = nil, lateCommand{} // the other shard counts the command
-	s.sendErrand(t, b.e, errand)
+	request := s.newForwardedRequest(n, b.e, b.originalArgs)
+	request.Wait.Deadline, request.Wait.Status = b.deadline, b.status()
+	b.cleanUp(false)
+	s.blocked, s.deferredCmd = nil, deferredCommand{} // the other shard counts the command
+	s.sendForwarded(t, b.e, request)
 	return true
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestHTTPIsCutOff: nothing behind the beginning of an HTTP request is executed, however it is cut into pieces.
+// TestHTTPIsCutOff: nothing after the start of an HTTP request is executed, however the request is split.
 func TestHTTPIsCutOff(t *testing.T) {
 	var log talk.Log
 	n := startNodeLogging(t, &log)
@@ -31,7 +31,7 @@ func TestHTTPIsCutOff(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn.SetDeadline(time.Now().Add(talk.Patience))
+			conn.SetDeadline(time.Now().Add(talk.Timeout))
 			for at := 0; at < len(request); at += piece {
 				io.WriteString(conn, request[at:min(at+piece, len(request))]) // the server may have hung up already
 			}

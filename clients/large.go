@@ -12,52 +12,51 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file leads a session's large writes to package large. A write that may be undone and
-// repeated is the session's last command in flight, or begins a chain (chain.go).
+// This file passes a session's large writes to package large. A write that may be rolled back and repeated is either the session's last command in flight, or starts a chain (chain.go).
 
 const (
-	// pausePoll is how often a job that is ready looks whether CLIENT PAUSE has ended.
-	pausePoll = 10 * time.Millisecond
+	// pausePollInterval is how often a job that is ready checks whether CLIENT PAUSE has ended.
+	pausePollInterval = 10 * time.Millisecond
 	// argsShownMax is how many arguments of a large command are kept for the slow log.
 	argsShownMax = 32
 )
 
-// largeState is a session's part in large writes.
+// largeState is a session's state for large writes.
 type largeState struct {
-	way    large.Way // of the command that is being dispatched
-	alone  bool      // the session stays parked until no write is pending
-	held   bool      // it stays parked until another session's job ends
-	passes bool      // it has waited for one job, and does not wait for the next
-	job    *largeJob
-	chain  chain
+	mode          large.Route // how the command that is being dispatched will run
+	awaitsWrites  bool        // the session stays parked until no write is pending
+	awaitsKeyLock bool        // the session stays parked until another session's job finishes
+	skipsKeyLocks bool        // the session has waited for one job, and does not wait for the next
+	job           *largeJob
+	chain         chain
 }
 
-// waits reports whether a parked session has to stay so.
-func (st *largeState) waits(pendingWrites int) bool {
-	st.alone = st.alone && pendingWrites > 0
-	return st.alone || st.held
+// staysParked reports whether a parked session has to remain parked.
+func (st *largeState) staysParked(pendingWrites int) bool {
+	st.awaitsWrites = st.awaitsWrites && pendingWrites > 0
+	return st.awaitsWrites || st.awaitsKeyLock
 }
 
-// droppedArgs returns how many arguments of a command its job has not kept, or 0 if the command is no job.
+// droppedArgs returns how many arguments of a command its job has dropped, or 0 if the command is not a job.
 func (st *largeState) droppedArgs(e *entry) int {
 	if st.job == nil || st.job.op.Spec != e.Spec {
 		return 0
 	}
-	return st.job.dropped
+	return st.job.droppedArgs
 }
 
-// waitsForLarge chooses the way of a command, and reports whether it has to wait first.
+// waitsForLarge chooses how a command runs, and reports whether it has to wait first.
 func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
-	st, few := &s.large, s.svc.limits.Load().Few
-	passes := st.passes
-	st.way, st.passes = 0, false
+	st, changesMax := &s.large, s.svc.limits.Load().LargeChanges
+	skipsKeyLocks := st.skipsKeyLocks
+	st.mode, st.skipsKeyLocks = 0, false
 	if st.chain.open && (e.Flags&command.Blocking != 0 && s.multi == nil || s.chainIsFull()) {
 		return true
 	}
-	var ops []queued
+	var ops []queuedCommand
 	switch {
-	case s.multi == nil && e.Write != nil && (e.large != 0 || max(len(args), s.loop.parsed/large.BytesOfString) > few || s.svc.holds.Any()):
-		ops = []queued{{e, args}}
+	case s.multi == nil && e.Write != nil && (e.large != 0 || max(len(args), s.loop.requestBytes/large.StringBytesPerChange) > changesMax || s.svc.keyLocks.Any()):
+		ops = []queuedCommand{{e, args}}
 	case s.multi != nil && e.name == "exec":
 		ops = s.multi.ops
 	default:
@@ -66,99 +65,100 @@ func (s *Session) waitsForLarge(e *entry, args [][]byte) bool {
 	if !s.authenticated {
 		return false
 	}
-	if st.held = !passes && s.svc.holds.Any() && slices.ContainsFunc(ops, s.delayed); st.held {
+	if st.awaitsKeyLock = !skipsKeyLocks && s.svc.keyLocks.Any() && slices.ContainsFunc(ops, s.waitsForKeyLock); st.awaitsKeyLock {
 		return true
 	}
-	way := s.wayOf(ops, few)
-	if way == 0 || e.Flags&command.Blocking != 0 && e.Waits(args) || !s.svc.hasSemantics(keyspace.SemanticsOfDrafts) { // see waiter.trial
+	mode := s.modeOf(ops, changesMax)
+	if mode == 0 || e.Flags&command.Blocking != 0 && e.Blocks(args) || !s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys) { // see waiter.mayBeLarge
 		return false
 	}
-	if way == large.Trial && st.chain.mayGoOn && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) { // not all members know chains
+	if mode == large.BoundedAttempt && st.chain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) { // not all members support chains
 		return false
 	}
-	if st.alone = way == large.Beside && s.pendingWrites > 0; st.alone {
+	if st.awaitsWrites = mode == large.Background && s.pendingWrites > 0; st.awaitsWrites {
 		return true
 	}
-	st.way = way
+	st.mode = mode
 	return false
 }
 
-// HoldsDatabase reports whether writers of a database have to wait for a background request.
-func (svc *Service) HoldsDatabase(db uint32) bool { return svc.holds.HasDatabase(db) }
+// IsDatabaseLocked reports whether writers of a database have to wait for a background request.
+func (svc *Service) IsDatabaseLocked(db uint32) bool { return svc.keyLocks.IsDatabaseLocked(db) }
 
 func (svc *Service) hasSemantics(version keyspace.Semantics) bool {
 	return svc.machine.Semantics() >= uint64(version)
 }
 
-// delayed reports whether a command writes to a key or a database that a job holds. Then the
-// session is resumed when that job ends.
-func (s *Session) delayed(q queued) bool {
-	e, holds := q.entry, &s.svc.holds
+// waitsForKeyLock reports whether a command writes to a key or a database that a job has locked. If so, the session is resumed when that job finishes.
+func (s *Session) waitsForKeyLock(q queuedCommand) bool {
+	e, locks := q.entry, &s.svc.keyLocks
 	if e.Write == nil || e.name == "lease|keepalive" { // the lease would expire meanwhile
 		return false
 	}
 	wake := func() {
 		s.loop.post(func() {
-			s.large.held, s.large.passes = false, true
-			s.loop.touch(s)
+			s.large.awaitsKeyLock, s.large.skipsKeyLocks = false, true
+			s.loop.markDirty(s)
 		})
 	}
-	return (e.Writes() || e.RunsScript()) && holds.DelaysDatabase(s.db, wake) ||
-		slices.ContainsFunc(e.Keys.Positions(nil, q.args), func(at int) bool { return holds.Delays(s.db, q.args[at], wake) })
+	return (e.Writes() || e.RunsScript()) && locks.DelayIfDatabaseLocked(s.db, wake) ||
+		slices.ContainsFunc(e.Keys.Positions(nil, q.args), func(at int) bool { return locks.DelayIfLocked(s.db, q.args[at], wake) })
 }
 
-// wayOf returns the way of a command or a transaction, as far as the arguments tell it.
-func (s *Session) wayOf(ops []queued, few int) (way large.Way) {
-	if few == large.Never {
+// modeOf returns how a command or a transaction should run, as far as its arguments show.
+func (s *Session) modeOf(ops []queuedCommand, changesMax int) (mode large.Route) {
+	if changesMax == large.NoLimit {
 		return 0
 	}
-	size := s.loop.parsed
+	size := s.loop.requestBytes
 	if s.multi != nil {
-		way, size = s.wayOfBlock(ops, few), s.multi.bytes
+		mode, size = s.transactionMode(ops, changesMax), s.multi.bytes
 	}
 	for _, q := range ops {
-		way = max(way, q.entry.large.Way(q.entry.Spec, q.args, few))
-		if large.BringsLongString(q.entry.Spec, q.args, few) && !s.svc.writer.Evicts() { // only the usual way makes room for it
-			way = large.Beside
+		mode = max(mode, q.entry.large.Route(q.entry.Spec, q.args, changesMax))
+		if large.SetsLongString(q.entry.Spec, q.args, changesMax) && !s.svc.writer.Evicts() { // only the normal path evicts keys for it
+			mode = large.Background
 		}
 	}
-	if size/large.BytesOfRequest > few && !s.svc.writer.Evicts() {
-		way = large.Beside
+	if size/large.RequestBytesPerChange > changesMax && !s.svc.writer.Evicts() {
+		mode = large.Background
 	}
-	return way
+	return mode
 }
 
-// wayOfBlock returns the way that a transaction takes at least.
-func (s *Session) wayOfBlock(ops []queued, few int) large.Way {
+// transactionMode returns the minimum mode for a transaction.
+func (s *Session) transactionMode(ops []queuedCommand, changesMax int) large.Route {
 	slow, slowMax := 0, large.SlowReadsMax
-	if s.svc.limits.Load().StepsAreSet { // they count for the whole block
+	if s.svc.limits.Load().HasStepLimit { // steps are counted for the whole transaction
 		slowMax = 1
 	}
 	for _, q := range ops {
 		if q.isSlowRead() {
-			if slow++; slow > slowMax || large.MayExceedLimits(q.entry.Spec, q.args, few) {
-				return large.Beside
+			if slow++; slow > slowMax || large.MayExceedLimits(q.entry.Spec, q.args, changesMax) {
+				return large.Background
 			}
 		}
 	}
-	if len(ops) > few || slow > 0 && s.mayExceedReplyLimit(ops, slow > large.PartialReadsMax) {
-		return large.Beside
+	if len(ops) > changesMax || slow > 0 && s.mayExceedReplyLimit(ops, slow > large.PartialReadsMax) {
+		return large.Background
 	}
-	return large.Trial
+	return large.BoundedAttempt
 }
 
 // isSlowRead reports whether the command is a read that does not take constant time.
-func (q queued) isSlowRead() bool {
+func (q queuedCommand) isSlowRead() bool {
 	return q.entry.Read != nil && q.entry.Write == nil && q.entry.Flags&command.Fast == 0
 }
 
 // mayExceedReplyLimit reports whether a transaction writes, and its reads list keys that take half
 // the limit of a reply. With many set, each slow read counts as listing its keys.
-func (s *Session) mayExceedReplyLimit(ops []queued, many bool) bool {
-	lists := func(q queued) bool { return q.isSlowRead() && (many || large.ListsAll(q.entry.Spec, q.args)) }
-	writes := func(q queued) bool { return q.entry.Write != nil }
-	room := s.svc.replyMax() / 2
-	if room == 0 || !slices.ContainsFunc(ops, lists) || !slices.ContainsFunc(ops, writes) {
+func (s *Session) mayExceedReplyLimit(ops []queuedCommand, many bool) bool {
+	lists := func(q queuedCommand) bool {
+		return q.isSlowRead() && (many || large.ReturnsAllElements(q.entry.Spec, q.args))
+	}
+	writes := func(q queuedCommand) bool { return q.entry.Write != nil }
+	remaining := s.svc.replyMax() / 2
+	if remaining == 0 || !slices.ContainsFunc(ops, lists) || !slices.ContainsFunc(ops, writes) {
 		return false
 	}
 	open := s.svc.machine.RLock()
@@ -166,29 +166,29 @@ func (s *Session) mayExceedReplyLimit(ops []queued, many bool) bool {
 	for _, q := range ops {
 		if open && lists(q) {
 			for _, at := range q.entry.Keys.Positions(nil, q.args) {
-				room -= s.svc.machine.Space().KeyMemory(s.db, q.args[at])
+				remaining -= s.svc.machine.Space().KeyMemory(s.db, q.args[at])
 			}
 		}
 	}
-	return room < 0
+	return remaining < 0
 }
 
-func (l *loop) beginTrial() {
-	few := l.svc.limits.Load().Few
-	l.stage.body = sm.AppendTrial(l.stage.body, few, large.Steps(few))
+func (l *loop) beginAttempt() {
+	changesMax := l.svc.limits.Load().LargeChanges
+	l.stage.body = sm.AppendAttempt(l.stage.body, changesMax, large.AttemptSteps(changesMax))
 }
 
 // largeJob is a session's pending write while package large works on it.
 type largeJob struct {
-	s       *Session
-	op      sm.LocalOp
-	dropped int // arguments that op does not have
-	start   int64
-	ended   chan bool // of each proposal: whether the client has its reply
+	s           *Session
+	op          sm.LocalOp
+	droppedArgs int // arguments that op does not have
+	start       int64
+	answered    chan bool // receives, for each proposal, whether the client has its reply
 }
 
-// stageBeside begins a write that is large for certain. Its op is as for a staged one.
-func (s *Session) stageBeside(job sm.Job) {
+// stageBackground starts a write that is certainly large. Its op is filled in as for a staged write.
+func (s *Session) stageBackground(job sm.Job) {
 	job.Op.Kind, job.Op.Owner, job.Op.Proto = sm.OpRequest, s.owner(), s.proto
 	s.pendingWrites++
 	s.startJob(job)
@@ -198,32 +198,32 @@ func (s *Session) startJob(job sm.Job) {
 	op := job.Op
 	dropped := max(len(op.Args)-argsShownMax, 0)
 	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
-	j := &largeJob{s: s, op: op, dropped: dropped, start: s.svc.mono(), ended: make(chan bool, 1)}
-	s.parked, s.large.alone, s.large.job = true, true, j
-	job.Op, job.Few = op, s.svc.limits.Load().Few
+	j := &largeJob{s: s, op: op, droppedArgs: dropped, start: s.svc.mono(), answered: make(chan bool, 1)}
+	s.parked, s.large.awaitsWrites, s.large.job = true, true, j
+	job.Op, job.SmallChangesMax = op, s.svc.limits.Load().LargeChanges
 	s.loop.post(func() { s.svc.large.Start(job, j) }) // when the loop is done with the arguments
 }
 
 // Propose implements large.Client.
-func (j *largeJob) Propose(request []byte, with *sm.Large, trial bool) bool {
+func (j *largeJob) Propose(request []byte, with *sm.Large, isAttempt bool) bool {
 	s, l := j.s, j.s.loop
-	for s.svc.pause.active() && s.svc.life.Err() == nil {
-		time.Sleep(pausePoll)
+	for s.svc.pause.active() && s.svc.ctx.Err() == nil {
+		time.Sleep(pausePollInterval)
 	}
 	l.post(func() {
-		if l.ending {
+		if l.shuttingDown {
 			return
 		}
-		l.credit(s)
+		l.attribute(s)
 		l.stage.body = append(l.stage.body, request...)
 		op := l.stageOp(sm.OpRequest, nil, 0)
 		*op = j.op
-		op.Large, op.Trial, op.Chained = with, trial, false
+		op.Large, op.IsAttempt, op.Chained = with, isAttempt, false
 	})
 	select {
-	case answered := <-j.ended:
+	case answered := <-j.answered:
 		return answered
-	case <-s.svc.life.Done():
+	case <-s.svc.ctx.Done():
 		return true
 	}
 }
@@ -234,28 +234,28 @@ func (j *largeJob) Refuse(reply []byte) {
 		op := j.op
 		if b, ok := op.Owner.(*waiter); ok {
 			b.job = nil
-			b.tried(&op, reply, resp.None)
+			b.handleResult(&op, reply, resp.None)
 			return
 		}
 		j.answer(&op, reply, &delivery{err: resp.None}, op.Owner != any(j.s))
 	})
 }
 
-// deliverLarge takes the outcome of a trial that was undone, of an op that was skipped, or of a job's proposal.
+// deliverLarge handles the outcome of an attempt that was rolled back, of an op that was skipped, or of a job's proposal.
 func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
 	j, with := s.large.job, op.Large
 	op.Large = nil
-	switch undone := d.err.IsNone() && with.Undone; {
+	switch undone := d.err.IsNone() && with.RolledBack; {
 	case undone && with.Skipped:
-		s.keepSkipped(op, with.Request)
+		s.saveSkipped(op, with.Request)
 	case j == nil && undone:
 		s.startJob(sm.Job{Request: with.Request, Op: *op})
 	case j == nil:
 		s.loop.deliverTo(s, op, reply, d, mute)
 	case undone:
-		j.ended <- false
+		j.answered <- false
 	default:
-		j.ended <- true
+		j.answered <- true
 		j.answer(op, reply, d, mute)
 	}
 }
@@ -268,24 +268,24 @@ func (j *largeJob) answer(op *sm.LocalOp, reply []byte, d *delivery, mute bool) 
 		s.loop.deliverTo(s, op, reply, d, mute)
 		return
 	}
-	s.svc.account(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, op.Long == nil && (len(reply) == 0 || reply[0] == '-'))
+	s.svc.recordCommand(s, s.svc.bySpec[op.Spec], j.op.Args, s.svc.mono()-j.start, op.LongReply == nil && (len(reply) == 0 || reply[0] == '-'))
 	s.large.job, op.Spec = nil, nil // so that it is not counted again
 	s.loop.passLongReply(s, op, reply, d, mute)
 }
 
-// triedLarge is deliverLarge for a try of a command that may wait. It reports whether the try goes on.
-func (b *waiter) triedLarge(op *sm.LocalOp, fault resp.Value) bool {
+// handleLargeResult is deliverLarge for a blocking command. It reports whether the command is still running.
+func (b *waiter) handleLargeResult(op *sm.LocalOp, errReply resp.Value) bool {
 	j, with := b.job, op.Large
 	op.Large = nil
-	undone := fault.IsNone() && with.Undone
+	undone := errReply.IsNone() && with.RolledBack
 	switch {
 	case j != nil:
-		if j.ended <- !undone; !undone {
+		if j.answered <- !undone; !undone {
 			b.job = nil
 		}
 	case undone && !b.done:
-		b.job = &largeJob{s: b.s, op: *op, ended: make(chan bool, 1)}
-		b.s.svc.large.Start(sm.Job{Request: with.Request, Op: *op, Few: b.s.svc.limits.Load().Few}, b.job)
+		b.job = &largeJob{s: b.s, op: *op, answered: make(chan bool, 1)}
+		b.s.svc.large.Start(sm.Job{Request: with.Request, Op: *op, SmallChangesMax: b.s.svc.limits.Load().LargeChanges}, b.job)
 	}
 	return undone
 }

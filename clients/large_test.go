@@ -12,14 +12,14 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// startForking starts a node on which four changes are a large request.
-func startForking(t *testing.T, options ...string) *testNode {
+// startWithLowThreshold starts a node on which four changes are a large request.
+func startWithLowThreshold(t *testing.T, options ...string) *testNode {
 	return startNode(t, append([]string{"--large-request-changes", "3"}, options...)...)
 }
 
-func (n *testNode) ranBeside(t *testing.T, want int64) {
+func (n *testNode) ranInBackground(t *testing.T, want int64) {
 	t.Helper()
-	talk.Until(t, fmt.Sprint(want, " requests have run beside the log"), func() bool { return n.large.Beside.Load() == want })
+	talk.Until(t, fmt.Sprint(want, " requests have run beside the log"), func() bool { return n.large.InBackground.Load() == want })
 }
 
 func (c *wireClient) sendAll(lines ...string) {
@@ -29,46 +29,46 @@ func (c *wireClient) sendAll(lines ...string) {
 	c.Send(strings.Fields(lines[len(lines)-1])...)
 }
 
-func TestLargeKeepsItsPlaceInAPipeline(t *testing.T) {
-	n := startForking(t)
+func TestLargeKeepsPipelineOrder(t *testing.T) {
+	n := startWithLowThreshold(t)
 	c := n.wire(t)
 	c.sendAll("RPUSH l a", "RPUSH l b c d e", "RPUSH l f", "COPY l m", "LPOP l", "LRANGE m 0 -1", "CLIENT REPLY SKIP", "COPY l o",
 		"MULTI", "COPY o p DB 1", "PING", "SELECT 1", "RPOP p", "EXEC", "LRANGE p 0 -1")
 	for range 4 {
 		c.Next()
 	}
-	c.Hears("$ a", "* a b c d e f", "+ OK", "+ QUEUED", "+ QUEUED", "+ QUEUED", "+ QUEUED", "* 1 PONG OK f", "* b c d e")
+	c.Expect("$ a", "* a b c d e f", "+ OK", "+ QUEUED", "+ QUEUED", "+ QUEUED", "+ QUEUED", "* 1 PONG OK f", "* b c d e")
 	for range 2 {
 		c.sendAll("SET n 0", "EVAL repeat(redis.call)('INCR','n')until(redis.call('GET','n')=='9')return'done' 0", "GETDEL n")
-		c.Hears("+ OK", "$ done", "$ 9")
+		c.Expect("+ OK", "$ done", "$ 9")
 	}
-	n.ranBeside(t, 6)
+	n.ranInBackground(t, 6)
 }
 
 func TestLargeIsSeenByOtherClients(t *testing.T) {
-	n := startForking(t, "--notify-keyspace-events", "KA")
+	n := startWithLowThreshold(t, "--notify-keyspace-events", "KA")
 	c, watcher, blocked, cache, events := n.dial(t), n.dial(t), n.wire(t), n.wire(t), n.wire(t)
-	c.Say("RPUSH l a b c d")
+	c.Run("RPUSH l a b c d")
 	cache.sendAll("HELLO 3", "CLIENT TRACKING ON BCAST")
 	cache.Next()
-	cache.Hears("+ OK")
+	cache.Expect("+ OK")
 	events.sendAll("PSUBSCRIBE *")
 	events.Next()
-	watcher.Say("WATCH m")
+	watcher.Run("WATCH m")
 	blocked.sendAll("BLPOP m 0")
 	talk.Until(t, "the client waits", func() bool { return n.Count().Blocked == 1 })
 
 	c.Want("COPY l m", "(integer) 1")
-	blocked.Hears("* m a")
-	cache.HearsPlain("invalidate m")
-	events.Hears("* pmessage * __keyspace@0__:m copy_to", "* pmessage * __keyspace@0__:m lpop")
-	watcher.Say("MULTI")
+	blocked.Expect("* m a")
+	cache.ExpectPlain("invalidate m")
+	events.Expect("* pmessage * __keyspace@0__:m copy_to", "* pmessage * __keyspace@0__:m lpop")
+	watcher.Run("MULTI")
 	watcher.Want("EXEC", "(nil)")
-	n.ranBeside(t, 2)
+	n.ranInBackground(t, 2)
 }
 
-func TestLargeInTheLogOfChanges(t *testing.T) {
-	n := startForking(t)
+func TestLargeInChangeFeed(t *testing.T) {
+	n := startWithLowThreshold(t)
 	c, follower := n.dial(t), n.wire(t)
 	ask := func(line string) string {
 		follower.sendAll(line)
@@ -78,9 +78,9 @@ func TestLargeInTheLogOfChanges(t *testing.T) {
 		}
 		return talk.Plain(r)
 	}
-	c.Say("HSET h a 1 b 2 c 3 d 4")
-	c.Say("HDEL h a")
-	n.ranBeside(t, 1)
+	c.Run("HSET h a 1 b 2 c 3 d 4")
+	c.Run("HDEL h a")
+	n.ranInBackground(t, 1)
 	all := ask("XRANGE __changes__ - +")
 	ids := regexp.MustCompile(`\d+-\d+`).FindAllString(all, -1)
 	if got := strings.Join(ids, " "); got != "2-1 2-2 2-3 2-4 2-5 3-0" || strings.Contains(all, "from") {
@@ -100,54 +100,54 @@ func TestLargeInTheLogOfChanges(t *testing.T) {
 }
 
 func TestLargeScriptKeepsRightsAndCaches(t *testing.T) {
-	n := startForking(t)
+	n := startWithLowThreshold(t)
 	c, user := n.dial(t), n.wire(t)
-	c.Say("ACL SETUSER u on nopass +@all ~a*")
+	c.Run("ACL SETUSER u on nopass +@all ~a*")
 	user.sendAll("HELLO 3 AUTH u x", "CLIENT TRACKING ON")
 	user.Next()
-	user.Hears("+ OK")
+	user.Expect("+ OK")
 	user.Send("EVAL", "for i=1,9 do redis.call('INCR','an') end redis.call('GET',KEYS[1]) return redis.pcall('SET','b',1).err and 'no'", "1", "a")
-	user.Hears("$ no")
-	n.ranBeside(t, 1)
+	user.Expect("$ no")
+	n.ranInBackground(t, 1)
 	c.Want("GET an", `"9"`)
 	c.Contains("ACL LOG", `"b"`)
-	c.Say("SET a 1")
-	user.HearsPlain("invalidate a")
+	c.Run("SET a 1")
+	user.ExpectPlain("invalidate a")
 }
 
 func TestScriptThatHasWrittenIsKilled(t *testing.T) {
-	n := startForking(t, "--script-steps-max", "100000000000")
+	n := startWithLowThreshold(t, "--script-steps-max", "100000000000")
 	c, script, writer := n.dial(t), n.wire(t), n.wire(t)
 	const endless = "redis.call('SET',KEYS[1],'lost') while true do end"
-	kill := func() { talk.Until(t, "the script is killed", func() bool { return c.Say("SCRIPT KILL") == "OK" }) }
+	kill := func() { talk.Until(t, "the script is killed", func() bool { return c.Run("SCRIPT KILL") == "OK" }) }
 	script.Send("EVAL", endless, "1", "k")
-	talk.Until(t, "its key is held", n.holds.Any)
+	talk.Until(t, "its key is held", n.keyLocks.Any)
 	writer.sendAll("SET k kept GET")
 	c.Want("SET other 1", "OK")
 	c.Want("GET k", "(nil)")
 	kill()
-	script.Hears("- ERR Script killed by user with SCRIPT KILL...")
+	script.Expect("- ERR Script killed by user with SCRIPT KILL...")
 	writer.Next()
 
 	script.sendAll("MULTI", "DEL other")
 	script.Send("EVAL", endless, "1", "k")
 	script.sendAll("EXEC")
 	kill()
-	script.Hears("+ OK", "+ QUEUED", "+ QUEUED", "- EXECABORT Transaction discarded because of: Script killed by user with SCRIPT KILL...")
+	script.Expect("+ OK", "+ QUEUED", "+ QUEUED", "- EXECABORT Transaction discarded because of: Script killed by user with SCRIPT KILL...")
 	writer.sendAll("MGET k other")
-	writer.Hears("* kept 1")
+	writer.Expect("* kept 1")
 
 	script.Send("EVAL", endless, "1", "k")
-	talk.Until(t, "its key is held", n.holds.Any)
+	talk.Until(t, "its key is held", n.keyLocks.Any)
 	if err := n.Close(); err != nil {
 		t.Errorf("the node ends beside the script: %v", err)
 	}
 }
 
-func TestLargeThatCannotForkRunsInApply(t *testing.T) {
-	n := startForking(t)
+func TestLargeFallsBackToApply(t *testing.T) {
+	n := startWithLowThreshold(t)
 	c := n.dial(t)
-	c.Say("LEASE GRANT 100000 ID 7")
+	c.Run("LEASE GRANT 100000 ID 7")
 	c.Want(`EVAL "for i=1,9 do redis.call('INCR','n') end return redis.call('SET','k','v','LEASE',7)" 0`, "OK")
 	c.Want("GET n", `"9"`)
 	if got := n.large.InApply.Load(); got != 1 {
@@ -155,43 +155,43 @@ func TestLargeThatCannotForkRunsInApply(t *testing.T) {
 	}
 }
 
-func TestHoldOfLostJobEnds(t *testing.T) {
+func TestLocksOfLostJobAreReleased(t *testing.T) {
 	t.Parallel()
-	n := startForking(t)
-	n.holds.Set(1, []mvcc.Seen{{Key: []byte("k")}}, true)
+	n := startWithLowThreshold(t)
+	n.keyLocks.Set(1, []mvcc.SeenKey{{Key: []byte("k")}}, true)
 	n.dial(t).Want("SET k 1", "OK")
-	if n.holds.Any() {
+	if n.keyLocks.Any() {
 		t.Error("the write did not wait")
 	}
 }
 
-// TestBusyReplies: only with busy-replies do other clients hear of a long script.
+// TestBusyReplies: other clients get BUSY during a long script only with busy-replies.
 func TestBusyReplies(t *testing.T) {
-	n := startForking(t, "--script-steps-max", "100000000000", "--busy-reply-threshold", "1", "--busy-replies", "yes")
+	n := startWithLowThreshold(t, "--script-steps-max", "100000000000", "--busy-reply-threshold", "1", "--busy-replies", "yes")
 	c, script := n.dial(t), n.wire(t)
 	script.Send("EVAL", "while true do end", "0")
-	talk.Until(t, "others are refused", func() bool { return strings.Contains(c.Say("GET k"), "BUSY Redis is busy running a script") })
+	talk.Until(t, "others are refused", func() bool { return strings.Contains(c.Run("GET k"), "BUSY Redis is busy running a script") })
 	c.Want("SCRIPT KILL", "OK")
-	script.Hears("- ERR Script killed by user with SCRIPT KILL...")
+	script.Expect("- ERR Script killed by user with SCRIPT KILL...")
 	c.Want("CONFIG SET busy-replies no", "OK")
 	script.Send("EVAL", "while true do end", "0")
 	talk.Until(t, "the script is killed", func() bool {
 		c.Want("GET k", "(nil)")
-		return c.Say("SCRIPT KILL") == "OK"
+		return c.Run("SCRIPT KILL") == "OK"
 	})
 }
 
 func TestSlowLogCountsArgumentsOfLarge(t *testing.T) {
-	n := startForking(t, "--slowlog-log-slower-than", "0")
+	n := startWithLowThreshold(t, "--slowlog-log-slower-than", "0")
 	c := n.dial(t)
 	c.Want("RPUSH l"+strings.Repeat(" x", 100), "(integer) 100")
-	n.ranBeside(t, 1)
+	n.ranInBackground(t, 1)
 	c.Contains("SLOWLOG GET 1", "... (71 more arguments)")
 }
 
-// A command that may wait runs beside the log if it takes much: at once, or when its elements come.
-func TestLargeTriesOfBlockingCommands(t *testing.T) {
-	n := startForking(t)
+// A blocking command runs in the background if it takes much data: at once, or when its elements arrive.
+func TestLargeBlockingCommands(t *testing.T) {
+	n := startWithLowThreshold(t)
 	c, w := n.dial(t), n.wire(t)
 	hears := func(want string) {
 		t.Helper()
@@ -200,47 +200,47 @@ func TestLargeTriesOfBlockingCommands(t *testing.T) {
 		}
 	}
 	waits := func() { talk.Until(t, "the client waits", func() bool { return n.Count().Blocked == 1 }) }
-	c.Say("ZADD z 1 a 2 b 3 c")
-	c.Say("ZADD z 4 d 5 e 6 f")
+	c.Run("ZADD z 1 a 2 b 3 c")
+	c.Run("ZADD z 4 d 5 e 6 f")
 	w.sendAll("BZMPOP 0 2 none z MIN COUNT 5", "ZCARD z")
 	hears("z a 1 b 2 c 3 d 4 e 5")
 	hears("1")
-	n.ranBeside(t, 1)
+	n.ranInBackground(t, 1)
 
 	item := strings.Repeat("x", 300_000) // so that the reply has pieces
-	c.Say("RPUSH from a b c")
+	c.Run("RPUSH from a b c")
 	for range 5 {
 		w.Send("RPUSH", "from", item)
 		w.Next()
 	}
 	w.sendAll("BLMPOP 0 1 l RIGHT COUNT 6", "PING")
 	waits()
-	c.Say("RENAME from l")
+	c.Run("RENAME from l")
 	hears("l " + strings.Repeat(item+" ", 5) + "c")
 	hears("PONG")
-	n.ranBeside(t, 7) // with the five long pushes
+	n.ranInBackground(t, 7) // with the five long pushes
 
-	c.Say("XGROUP CREATE x g 0 MKSTREAM")
+	c.Run("XGROUP CREATE x g 0 MKSTREAM")
 	w.sendAll("XREADGROUP GROUP g c BLOCK 0 STREAMS x >")
 	waits()
-	c.Say(`EVAL "for i=1,30 do redis.call('XADD','x',i,'f','v') end" 0`)
+	c.Run(`EVAL "for i=1,30 do redis.call('XADD','x',i,'f','v') end" 0`)
 	if r, err := w.Read(); err != nil || strings.Count(talk.Plain(r), "f v") != 30 {
 		t.Fatalf("%s, %v", talk.Plain(r), err)
 	}
-	n.ranBeside(t, 9)
+	n.ranInBackground(t, 9)
 
-	// To search the pending entries is large, though none is idle. Then the result registers the client.
+	// Searching the pending entries is a large request, although none is idle. The result then registers the client.
 	w.sendAll("SET pending write", "XREADGROUP GROUP g d CLAIM 999999 BLOCK 0 STREAMS x >")
 	w.Next()
 	waits()
-	n.ranBeside(t, 10)
-	c.Say("XADD x 31 f v")
+	n.ranInBackground(t, 10)
+	c.Run("XADD x 31 f v")
 	hears("x 31-0 f v 0 0")
 }
 
-// A client whose try has become a job is served before those that began to wait later.
-func TestLargeTryKeepsItsPlace(t *testing.T) {
-	n := startForking(t)
+// A client whose retry has become a job is served before those that started waiting later.
+func TestLargeRetryKeepsQueuePosition(t *testing.T) {
+	n := startWithLowThreshold(t)
 	c := n.dial(t)
 	var waiting []*wireClient
 	for i, line := range []string{"BLPOP l 0", "BLMPOP 0 1 l LEFT COUNT 5", "BLPOP l 0"} {
@@ -248,14 +248,14 @@ func TestLargeTryKeepsItsPlace(t *testing.T) {
 		waiting[i].sendAll(line)
 		talk.Until(t, "the client waits", func() bool { return int(n.Count().Blocked) == i+1 })
 	}
-	c.Say("RPUSH from a b c d e f g h")
-	c.Say("RENAME from l")
-	waiting[0].HearsPlain("l a")
-	waiting[1].HearsPlain("l b c d e f")
-	waiting[2].HearsPlain("l g")
+	c.Run("RPUSH from a b c d e f g h")
+	c.Run("RENAME from l")
+	waiting[0].ExpectPlain("l a")
+	waiting[1].ExpectPlain("l b c d e f")
+	waiting[2].ExpectPlain("l g")
 }
 
-// The old value of a long string is sent after the write, from its place in a pipeline or a transaction.
+// The old value of a long string is sent after the write, at its position in a pipeline or a transaction.
 func TestWritesReplyWithLongStrings(t *testing.T) {
 	n := startNode(t)
 	c, value := n.wire(t), strings.Repeat("0123456789", 300_000)
@@ -278,22 +278,22 @@ func TestWritesReplyWithLongStrings(t *testing.T) {
 		if want := replies(value[:10]); short != want {
 			t.Errorf("%s = %.200q, want %q", block, short, want)
 		}
-		talk.Until(t, "no value is kept", func() bool { return n.machine.Space().KeptReads() == 0 })
+		talk.Until(t, "no value is kept", func() bool { return n.machine.Space().PinnedReads() == 0 })
 	}
 }
 
-func TestLongSetRunsBesideTheLog(t *testing.T) {
+func TestLongSetRunsInBackground(t *testing.T) {
 	n := startNode(t, "--large-request-changes", "3000")
 	c, value := n.wire(t), strings.Repeat("0123456789", 80_000)
 	c.Append("SETEX", "k", "100", value)
 	c.Append("SET", "k", value[1:], "KEEPTTL", "GET")
 	c.Append("SETNX", "k", value)
 	c.sendAll("GET k", "PERSIST k")
-	c.Hears("+ OK", "$ "+value, ": 0", "$ "+value[1:], ": 1")
-	n.ranBeside(t, 3)
+	c.Expect("+ OK", "$ "+value, ": 0", "$ "+value[1:], ": 1")
+	n.ranInBackground(t, 3)
 }
 
-// A command that keeps the input buffer is not overwritten by what the client sends behind it.
+// A command that owns the input buffer is not overwritten by what the client sends after it.
 func TestLongCommandsKeepTheirArguments(t *testing.T) {
 	c := startNode(t).wire(t)
 	members := make([]string, 40_000)
@@ -315,9 +315,9 @@ func TestLongCommandsKeepTheirArguments(t *testing.T) {
 	}
 }
 
-// A reply in pieces leaves without a later reply behind it.
+// A reply in pieces is sent even if no later reply follows it.
 func TestLongReplyNeedsNoOther(t *testing.T) {
-	n := startForking(t)
+	n := startWithLowThreshold(t)
 	c, item := n.wire(t), strings.Repeat("x", 700)
 	items := slices.Repeat([]string{item}, 3500)
 	for line, want := range map[string]string{

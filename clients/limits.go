@@ -17,23 +17,23 @@ import (
 // limits are the directives that every command is checked against. They are read again only when the configuration changes.
 type limits struct {
 	resp.Limits
-	Request int64 // max-request-size, in bytes of an encoded request
-	Few     int   // large-request-changes
-	Output  conf.OutputLimit
-	PubSub  conf.OutputLimit // replaces Output for clients with a subscription
+	Request      int64 // max-request-size, in bytes of an encoded request
+	LargeChanges int   // large-request-changes
+	Output       conf.OutputLimit
+	PubSub       conf.OutputLimit // replaces Output for clients with a subscription
 
-	StepsAreSet bool // request-steps-max is not 0
+	HasStepLimit bool // request-steps-max is not 0
 }
 
-// refusal returns the guard's refusal. If there is none, it refuses the present command if waitsForRoom found no memory for it.
-func (s *Session) refusal() resp.Value {
-	if r := s.svc.writer.Guard.Refusal(); !r.IsNone() || !s.noRoom {
+// spaceRefusal returns the guard's refusal of writes that need more space. If there is none, it refuses the current command if waitsForAdmission found no memory for it.
+func (s *Session) spaceRefusal() resp.Value {
+	if r := s.svc.writer.Guard.Refusal(); !r.IsNone() || !s.outOfMemory {
 		return r
 	}
 	return commit.OutOfMemory
 }
 
-// applyConf puts the directives about clients into force.
+// applyConf applies the directives that concern clients.
 func (svc *Service) applyConf([]string) {
 	view := svc.conf.View()
 	svc.limits.Store(&limits{
@@ -41,32 +41,32 @@ func (svc *Service) applyConf([]string) {
 			MaxBulk: view.Bytes("proto-max-bulk-len"),
 			Query:   view.Bytes("client-query-buffer-limit"),
 		},
-		Request: view.Bytes("max-request-size"),
-		Few:     int(cmp.Or(view.Int("large-request-changes"), large.Never)),
-		Output:  view.OutputLimit("normal"),
-		PubSub:  view.OutputLimit("pubsub"),
+		Request:      view.Bytes("max-request-size"),
+		LargeChanges: int(cmp.Or(view.Int("large-request-changes"), large.NoLimit)),
+		Output:       view.OutputLimit("normal"),
+		PubSub:       view.OutputLimit("pubsub"),
 
-		StepsAreSet: view.Int("request-steps-max") > 0,
+		HasStepLimit: view.Int("request-steps-max") > 0,
 	})
 	svc.stats.Slow.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
 	svc.largeRequests.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
 	svc.largeReplies.Configure(view.Int("commandlog-reply-larger-than"), view.Int("commandlog-large-reply-max-len"))
-	svc.evictClients(svc.clientMemory.setLimit(clientsMemory(view), svc.memory/lastResortShare), nil)
+	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.memory/fallbackLimitShare), nil)
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.histograms.Store(view.Bool("latency-tracking"))
-	svc.scripts.limit(svc.memory, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
+	svc.scripts.setLimit(svc.memory, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))
 }
 
 // admit decides whether to serve a new connection. It returns the error to send, or None.
 func (svc *Service) admit(t transport) resp.Value {
-	<-svc.net.begun
+	<-svc.net.ready
 	svc.stats.Connections.Add(1)
 	switch {
 	case svc.net.refusing.Load():
 		return resp.Error("LOADING Redoubt is not ready to accept connections")
-	case svc.full():
+	case svc.atMaxClients():
 		svc.stats.RejectedConnections.Add(1)
 		return resp.Error("ERR max number of clients reached")
 	case !svc.protectedModeAllows(t):
@@ -76,11 +76,11 @@ func (svc *Service) admit(t transport) resp.Value {
 	return resp.None
 }
 
-// full reports whether the number of clients has reached maxclients.
-func (svc *Service) full() bool {
+// atMaxClients reports whether the number of clients has reached maxclients.
+func (svc *Service) atMaxClients() bool {
 	n := int64(svc.clients.len())
-	if svc.node.Others != nil {
-		n += svc.node.Others()
+	if svc.node.OtherConnections != nil {
+		n += svc.node.OtherConnections()
 	}
 	return n >= svc.conf.Int("maxclients")
 }
@@ -102,8 +102,8 @@ var protectedMode = resp.Error("DENIED Redoubt is running in protected mode beca
 	"4) Set up an authentication password for the default user. " +
 	"NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.")
 
-// allowed reports whether enable-debug-command or enable-module-command lets the session run a protected command.
-func (svc *Service) allowed(s *Session, e *entry) bool {
+// allowsProtected reports whether enable-debug-command or enable-module-command lets the session run a protected command.
+func (svc *Service) allowsProtected(s *Session, e *entry) bool {
 	return svc.conf.Allows(protectingDirective(e), isLocal(s.conn))
 }
 
@@ -121,14 +121,14 @@ func protectedReply(e *entry) resp.Value {
 		"otherwise you need to set this option in the configuration file, and then restart the server.")
 }
 
-// refuseFollower returns the error reply to a command that cannot run while the group follows a server, and None if the command can run.
-func (svc *Service) refuseFollower(e *entry) resp.Value {
+// refuseOnReplica returns the error reply to a command that cannot run while the group replicates from a source, and None if the command can run.
+func (svc *Service) refuseOnReplica(e *entry) resp.Value {
 	switch {
-	case !svc.node.Follows():
+	case !svc.node.IsReplica():
 		return resp.None
 	case e.name == "replicaof", e.name == "slaveof": // the only way out of a copy that has stalled
 		return resp.None
-	case svc.machine.Followed().Phase == sm.FollowCopying && e.Flags&command.Loading == 0:
+	case svc.machine.ReplicationSource().Phase == sm.ReplicationCopying && e.Flags&command.Loading == 0:
 		return copyingReply
 	case e.Write != nil && e.Writes() && e.Name != "COMPACT":
 		return readOnlyReply
@@ -136,7 +136,7 @@ func (svc *Service) refuseFollower(e *entry) resp.Value {
 	return resp.None
 }
 
-// refuseAsBusy returns the reply of Redis beside a long script, if busy-replies asks for that. Members go on talking to each other.
+// refuseAsBusy returns the reply that Redis gives while a long script runs, if busy-replies is set. Commands between members are exempt.
 func (svc *Service) refuseAsBusy(scripts *command.Scripting, e *entry) resp.Value {
 	view := svc.conf.View()
 	threshold := view.Int("busy-reply-threshold")
@@ -151,10 +151,9 @@ var (
 	readOnlyReply = resp.Error("READONLY You can't write against a read only replica.")
 )
 
-// waitsForRoom reports whether a command has to wait because there may be no room for its data. If it need not wait, s.noRoom says whether it is
-// to be refused.
-func (s *Session) waitsForRoom(e *entry, args [][]byte) bool {
-	s.noRoom = false
+// waitsForAdmission reports whether a command has to wait because its data may not fit under maxmemory. If it need not wait, s.outOfMemory says whether it must be refused.
+func (s *Session) waitsForAdmission(e *entry, args [][]byte) bool {
+	s.outOfMemory = false
 	if !s.svc.writer.Evicts() || !s.authenticated {
 		return false
 	}
@@ -169,14 +168,14 @@ func (s *Session) waitsForRoom(e *entry, args [][]byte) bool {
 		return false
 	}
 	for {
-		switch s.svc.writer.JudgeRoom(grows) {
-		case commit.Roomy:
+		switch s.svc.writer.CheckAdmission(grows) {
+		case commit.Admitted:
 			return false
-		case commit.Full:
-			s.noRoom = true
+		case commit.Refused:
+			s.outOfMemory = true
 			return false
-		case commit.Unknown:
-			if s.svc.writer.Hold(s.info.id, func() { s.loop.post(func() { s.loop.touch(s) }) }) {
+		case commit.MustWait:
+			if s.svc.writer.NotifyOnRelease(s.info.id, func() { s.loop.post(func() { s.loop.markDirty(s) }) }) {
 				return true
 			}
 		}

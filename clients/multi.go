@@ -18,15 +18,15 @@ import (
 
 // multi is a transaction between MULTI and EXEC, whose commands are being queued.
 type multi struct {
-	ops    []queued
-	bytes  int
-	args   int
-	growth int64 // bytes that its commands may add to the data
-	looks  bool  // a session command among ops may read data, so EXEC waits for earlier writes
-	dirty  bool  // a command was refused, so EXEC aborts
+	ops        []queuedCommand
+	bytes      int
+	args       int
+	growth     int64 // bytes that its commands may add to the data
+	readsState bool  // a session command among ops may read data, so EXEC waits for earlier writes
+	dirty      bool  // a command was refused, so EXEC aborts
 }
 
-type queued struct {
+type queuedCommand struct {
 	entry *entry
 	args  [][]byte
 }
@@ -64,7 +64,7 @@ func startMulti(s *Session, _ [][]byte) resp.Value {
 		return resp.Error("ERR MULTI calls can not be nested")
 	}
 	s.multi = &multi{}
-	s.info.multi.Store(0)
+	s.info.multiCommands.Store(0)
 	return resp.OK()
 }
 
@@ -78,32 +78,32 @@ func (s *Session) abortMulti() {
 // endsMulti reports whether a command ends the transaction even if it is refused. EXEC does, for example with too many arguments.
 func endsMulti(args [][]byte) bool { return strings.EqualFold(string(args[0]), "EXEC") }
 
-// endedBy returns the reply to a command that was refused because of fault. If the command is EXEC, it also ends the transaction.
-func (s *Session) endedBy(args [][]byte, fault resp.Value) resp.Value {
+// refusalReply returns the reply to a command that was refused with errReply. If the command is EXEC, it also ends the transaction.
+func (s *Session) refusalReply(args [][]byte, errReply resp.Value) resp.Value {
 	if !endsMulti(args) {
-		return fault
+		return errReply
 	}
 	s.endMulti()
-	return command.ExecAbort(fault)
+	return command.ExecAbort(errReply)
 }
 
 // queue adds a command to the transaction and replies.
 func (s *Session) queue(e *entry, args [][]byte) {
 	m := s.multi
-	if m.dirty { // EXEC will abort. Keeping nothing more limits the memory of a client that ignores the replies
+	if m.dirty { // EXEC will abort. Queuing nothing more limits the memory of a client that ignores the replies
 		s.reply(queuedReply)
 		return
 	}
-	if e.Flags&command.Long != 0 && e.Write == nil && e.Read == nil {
+	if e.Flags&command.LongRead != 0 && e.Write == nil && e.Read == nil {
 		m.dirty = true
 	}
-	m.ops = append(m.ops, queued{e, argv.Clone(args)})
-	s.info.multi.Store(int32(len(m.ops)))
+	m.ops = append(m.ops, queuedCommand{e, argv.Clone(args)})
+	s.info.multiCommands.Store(int32(len(m.ops)))
 	m.bytes += sm.RequestSize(args)
 	m.args += len(args)
-	s.info.queued.Store(int64(m.bytes))
+	s.info.multiBytes.Store(int64(m.bytes))
 	m.growth += commit.Growth(e.Spec, args)
-	m.looks = m.looks || e.IsSession() && e.Flags&command.Immediate == 0
+	m.readsState = m.readsState || e.IsSession() && e.Flags&command.Immediate == 0
 	if limit := s.svc.limits.Load().Request; limit > 0 && int64(m.bytes+s.watchedBytes) > limit {
 		m.dirty = true
 		s.reply(resp.Error("ERR transaction is larger than max-request-size"))
@@ -114,10 +114,10 @@ func (s *Session) queue(e *entry, args [][]byte) {
 
 func (s *Session) endMulti() {
 	s.multi, s.watched = nil, nil
-	s.info.multi.Store(-1)
-	s.info.queued.Store(0)
+	s.info.multiCommands.Store(-1)
+	s.info.multiBytes.Store(0)
 	s.watchedBytes = 0
-	s.info.watch.Store(0)
+	s.info.watchedKeys.Store(0)
 }
 
 func discard(s *Session, _ [][]byte) resp.Value {
@@ -128,8 +128,7 @@ func discard(s *Session, _ [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// executeMulti makes one request of the queued commands. Session commands run now, and their replies keep their
-// places in the reply of the transaction. SELECT applies to the commands after it.
+// executeMulti turns the queued commands into one request. Session commands run now, and their replies keep their positions in the transaction's reply. SELECT applies to the commands after it.
 func executeMulti(s *Session, _ [][]byte) resp.Value {
 	m := s.multi
 	switch {
@@ -147,38 +146,36 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 	if r := s.refuseTransaction(m); !r.IsNone() {
 		return r
 	}
-	s.exec = &execution{queued: m.ops, guards: guards, ops: make([]sm.Op, len(m.ops)), growth: m.growth, bytes: m.memory(), db: s.db}
-	s.executing += s.exec.bytes
-	return s.goOn()
+	s.exec = &execution{queuedCommand: m.ops, guards: guards, ops: make([]sm.Op, len(m.ops)), growth: m.growth, bytes: m.memory(), db: s.db}
+	s.multiBytes += s.exec.bytes
+	return s.continueExec()
 }
 
-// execution is an EXEC in progress. First the session commands of the transaction run one after the other. Some of
-// them are answered later, and the next one waits for that. Then all other commands go into the log as one request.
+// execution is an EXEC in progress. First the transaction's session commands run one after the other; if one has a deferred reply, the next waits for it. Then all other commands go into the log as one request.
 type execution struct {
-	queued []queued
-	guards []sm.Guard
-	ops    []sm.Op
-	costs  slotCosts
-	next   int // index in queued of the next command
-	growth int64
-	bytes  int    // memory of the queued commands
-	db     uint32 // database selected before EXEC
+	queuedCommand []queuedCommand
+	guards        []sm.Guard
+	ops           []sm.Op
+	costs         execCosts
+	next          int // index in queued of the next command
+	growth        int64
+	bytes         int    // memory of the queued commands
+	db            uint32 // database selected before EXEC
 }
 
-// executed is a transaction whose request is staged and whose reply has not come yet.
-type executed struct {
-	ops   []queued
-	bytes int
-	waits bool   // the session waits for the reply: if the transaction has no effect, SELECT is undone
-	db    uint32 // database selected before EXEC
+// stagedMulti is a transaction whose request is staged and whose reply has not come yet.
+type stagedMulti struct {
+	ops          []queuedCommand
+	bytes        int
+	sessionWaits bool   // the session waits for the reply: if the transaction has no effect, SELECT is undone
+	db           uint32 // database selected before EXEC
 }
 
-// goOn runs the session commands of the transaction until one has to wait. When all are done, it stages the request.
-// It returns None, unless the transaction is aborted.
-func (s *Session) goOn() resp.Value {
+// continueExec runs the transaction's session commands until one has to wait. When all are done, it stages the request. It returns None, unless the transaction is aborted.
+func (s *Session) continueExec() resp.Value {
 	x := s.exec
-	for ; x.next < len(x.queued); x.next++ {
-		q := x.queued[x.next]
+	for ; x.next < len(x.queuedCommand); x.next++ {
+		q := x.queuedCommand[x.next]
 		if r := s.stillAllowed(q); !r.IsNone() {
 			x.ops[x.next].Raw = r.Append([]byte{}, s.proto)
 			continue
@@ -189,57 +186,56 @@ func (s *Session) goOn() resp.Value {
 		}
 		start := s.svc.mono()
 		if !x.costs.admits(q.entry, start) {
-			s.exec, s.executing = nil, s.executing-x.bytes
-			s.selects(x.db)
-			return command.ExecAbort(errSlots)
+			s.exec, s.multiBytes = nil, s.multiBytes-x.bytes
+			s.setDB(x.db)
+			return command.ExecAbort(errExecTooCostly)
 		}
-		v := s.guarded(q.entry, q.args)
-		if s.waiting {
-			s.late = newLate(q.entry, q.args, start)
+		v := s.runRecovering(q.entry, q.args)
+		if s.suspended {
+			s.deferredCmd = newDeferredCommand(q.entry, q.args, start)
 			return resp.None
 		}
-		s.svc.account(s, q.entry, q.args, s.svc.mono()-start, v.IsError())
+		s.svc.recordCommand(s, q.entry, q.args, s.svc.mono()-start, v.IsError())
 		x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
-		x.costs.bytes += len(x.ops[x.next].Raw)
-		x.costs.loop += s.svc.mono() - start
+		x.costs.replyBytes += len(x.ops[x.next].Raw)
+		x.costs.loopTime += s.svc.mono() - start
 	}
 	s.exec = nil
-	s.waiting = s.db != x.db
-	s.executed = append(s.executed, executed{x.queued, x.bytes, s.waiting, x.db})
-	if s.large.way == large.Beside || s.pendingReads > 0 {
-		s.payQueued(queuedReply)
+	s.suspended = s.db != x.db
+	s.stagedMultis = append(s.stagedMultis, stagedMulti{x.queuedCommand, x.bytes, s.suspended, x.db})
+	if s.large.mode == large.Background || s.pendingReads > 0 {
+		s.flushQueuedReplies(queuedReply)
 	}
-	if s.large.way == large.Beside {
-		op := sm.LocalOp{Ready: slots(x.ops), Patient: true}
-		s.keepsOp(&op)
-		s.stageBeside(sm.Job{Request: sm.AppendMulti(nil, x.guards, x.ops), Op: op})
+	if s.large.mode == large.Background {
+		op := sm.LocalOp{ReadyReplies: readyReplies(x.ops), DeferLongReads: true}
+		s.trackOp(&op)
+		s.stageBackground(sm.Job{Request: sm.AppendMulti(nil, x.guards, x.ops), Op: op})
 		return resp.None
 	}
-	s.stageQueued()
+	s.stageQueuedReplies()
 	s.beginRequest()
 	s.loop.stage.body = sm.AppendMulti(s.loop.stage.body, x.guards, x.ops)
 	op := s.endRequest()
-	op.Ready, op.Patient = slots(x.ops), true
-	s.keepsOp(op)
-	s.loop.stage.claim = s.svc.writer.Claim(s.loop.stage.claim, x.growth)
+	op.ReadyReplies, op.DeferLongReads = readyReplies(x.ops), true
+	s.trackOp(op)
+	s.loop.stage.reservation = s.svc.writer.Reserve(s.loop.stage.reservation, x.growth)
 	s.pendingWrites++
-	for i, q := range x.queued {
-		s.loop.stageBehind(q.entry, q.args, x.ops[i].DB)
+	for i, q := range x.queuedCommand {
+		s.loop.stageRetriesAfter(q.entry, q.args, x.ops[i].DB)
 	}
 	return resp.None
 }
 
-// slotDone takes the late reply of a session command in a transaction, and goes on with the next command.
-func (s *Session) slotDone(v resp.Value) {
+// sessionCommandDone takes the deferred reply of a session command in a transaction, and continues with the next command.
+func (s *Session) sessionCommandDone(v resp.Value) {
 	x := s.exec
 	x.ops[x.next].Raw = v.Append([]byte{}, s.proto)
-	x.costs.bytes += len(x.ops[x.next].Raw)
+	x.costs.replyBytes += len(x.ops[x.next].Raw)
 	x.next++
-	s.reply(s.goOn())
+	s.reply(s.continueExec())
 }
 
-// refuseTransaction repeats the checks whose result may have changed since the commands were queued: whether writes are
-// possible, and whether there is room for more data. It returns None if the transaction may run.
+// refuseTransaction repeats the checks whose result may have changed since the commands were queued: whether writes are possible, and whether there is space for more data. It returns None if the transaction may run.
 func (s *Session) refuseTransaction(m *multi) resp.Value {
 	for _, q := range m.ops {
 		if q.entry.Write != nil && s.svc.writer.Batcher.Busy() {
@@ -248,15 +244,15 @@ func (s *Session) refuseTransaction(m *multi) resp.Value {
 		if q.entry.Flags&command.DenyOOM == 0 {
 			continue
 		}
-		if r := s.refusal(); !r.IsNone() {
+		if r := s.spaceRefusal(); !r.IsNone() {
 			return command.ExecAbort(r)
 		}
 	}
 	return resp.None
 }
 
-// slots returns the replies of a transaction that the server has already made, in order.
-func slots(ops []sm.Op) (raw [][]byte) {
+// readyReplies returns the replies of a transaction that the server has already made, in order.
+func readyReplies(ops []sm.Op) (raw [][]byte) {
 	for _, op := range ops {
 		if op.Raw != nil {
 			raw = append(raw, op.Raw)
@@ -282,11 +278,11 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 		}
 		return resp.OK()
 	}}
-	op.then = func(resp.Value) bool {
+	op.onReply = func(resp.Value) bool {
 		s.watch(guards)
 		return false
 	}
-	s.loop.queueRead(s, s.ownRead(op))
+	s.loop.queueRead(s, s.sessionRead(op))
 	return resp.None
 }
 
@@ -303,12 +299,12 @@ func (s *Session) watch(guards []sm.Guard) {
 	for i := range s.watched {
 		s.watchedBytes += len(s.watched[i].Key)
 	}
-	s.info.watch.Store(int32(len(s.watched)))
+	s.info.watchedKeys.Store(int32(len(s.watched)))
 }
 
 func (s *Session) watchOne(g sm.Guard) {
-	at, there := slices.BinarySearchFunc(s.watched, g, compareGuards)
-	if !there || g.Exact {
+	at, found := slices.BinarySearchFunc(s.watched, g, compareGuards)
+	if !found || g.Exact {
 		s.watched = slices.Insert(s.watched, at, g)
 	}
 }
@@ -348,7 +344,7 @@ func watchRevisions(s *Session, args [][]byte) resp.Value {
 func unwatch(s *Session, _ [][]byte) resp.Value {
 	if s.multi == nil {
 		s.watched, s.watchedBytes = nil, 0
-		s.info.watch.Store(0)
+		s.info.watchedKeys.Store(0)
 	}
 	return resp.OK()
 }
@@ -357,20 +353,20 @@ func unwatch(s *Session, _ [][]byte) resp.Value {
 // with an equal share of the average time of a request in the last batch. If there is no reply, or if it is null because a watched key has
 // changed, no command ran.
 func (s *Session) multiDone(reply []byte) {
-	if len(s.executed) == 0 {
+	if len(s.stagedMultis) == 0 {
 		return
 	}
-	x := s.executed[0]
-	s.executing -= x.bytes
-	if s.executed = s.executed[1:]; len(s.executed) == 0 {
-		s.executed = nil
+	x := s.stagedMultis[0]
+	s.multiBytes -= x.bytes
+	if s.stagedMultis = s.stagedMultis[1:]; len(s.stagedMultis) == 0 {
+		s.stagedMultis = nil
 	}
 	ran := len(reply) >= 2 && reply[0] == '*' && reply[1] != '-'
-	if x.waits {
-		s.waiting = false
-		s.accountLate(resp.None)
+	if x.sessionWaits {
+		s.suspended = false
+		s.recordDeferred(resp.None)
 		if !ran {
-			s.selects(x.db)
+			s.setDB(x.db)
 		}
 	}
 	if !ran {
@@ -378,7 +374,7 @@ func (s *Session) multiDone(reply []byte) {
 	}
 	for _, q := range x.ops {
 		if !q.entry.IsSession() {
-			s.svc.account(s, q.entry, q.args, s.svc.writer.ApplyTime()/int64(len(x.ops)), false)
+			s.svc.recordCommand(s, q.entry, q.args, s.svc.writer.ApplyTime()/int64(len(x.ops)), false)
 		}
 	}
 }

@@ -7,34 +7,33 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// The session commands of a transaction run on this node before the block goes into the log, so its budget of steps does not cover them. But
-// 20,000 times COMMAND DOCS would hold the event loop for minutes, and their replies would take gigabytes.
+// The session commands of a transaction run on this node before the transaction goes into the log, so its step budget does not cover them. But 20,000 COMMAND DOCS would block the event loop for minutes, and their replies would take gigabytes.
 const (
-	slotsFree     = 16                     // slow commands that run however long they take
-	slotsLoopMax  = 500 * time.Millisecond // that further ones may hold the loop
-	slotsMany     = 1000                   // from here on, the time of late replies counts too
-	slotsBytesMax = 64 << 20               // of their replies
+	execSlowAlwaysAllowed = 16                     // slow commands that run however long they take
+	execLoopTimeMax       = 500 * time.Millisecond // how long further slow commands may block the loop
+	execWallTimeAfter     = 1000                   // beyond this many slow commands, the time of deferred replies counts too
+	execReplyBytesMax     = 64 << 20               // total size of their replies
 )
 
-var errSlots = resp.Error("ERR the commands of this transaction that ask the server itself take too long or reply too much: send them outside MULTI")
+var errExecTooCostly = resp.Error("ERR the commands of this transaction that ask the server itself take too long or reply too much: send them outside MULTI")
 
-// slotCosts is what the session commands of a transaction have taken so far. Times are monotonic nanoseconds.
-type slotCosts struct {
-	slow, bytes int
-	began, loop int64
+// execCosts is what the session commands of a transaction have used so far. Times are monotonic nanoseconds.
+type execCosts struct {
+	slowCommands, replyBytes int
+	began, loopTime          int64
 }
 
-// admits reports whether the next command may run. Fast ones always may: without its SELECT, a block would write to another database.
-func (c *slotCosts) admits(e *entry, now int64) bool {
+// admits reports whether the next command may run. Fast commands always may: without its SELECT, a transaction would write to another database.
+func (c *execCosts) admits(e *entry, now int64) bool {
 	if e.Flags&command.Fast != 0 {
 		return true
 	}
-	if c.slow++; c.slow == 1 {
+	if c.slowCommands++; c.slowCommands == 1 {
 		c.began = now
 	}
-	took := c.loop
-	if c.slow > slotsMany {
+	took := c.loopTime
+	if c.slowCommands > execWallTimeAfter {
 		took = now - c.began
 	}
-	return c.bytes <= slotsBytesMax && (c.slow <= slotsFree || took <= int64(slotsLoopMax))
+	return c.replyBytes <= execReplyBytesMax && (c.slowCommands <= execSlowAlwaysAllowed || took <= int64(execLoopTimeMax))
 }

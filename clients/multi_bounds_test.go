@@ -2,7 +2,7 @@ package clients
 
 import "testing"
 
-// TestSlowSessionCommandsInMulti: too many of them abort the block, with its SELECT and its writes.
+// TestSlowSessionCommandsInMulti: too many of them abort the transaction, including its SELECT and its writes.
 func TestSlowSessionCommandsInMulti(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
@@ -17,9 +17,9 @@ func TestSlowSessionCommandsInMulti(t *testing.T) {
 		}
 	}
 	w.Send("EXEC")
-	w.Hears("- EXECABORT Transaction discarded because of: " + string(errSlots.Text()[len("ERR "):]))
+	w.Expect("- EXECABORT Transaction discarded because of: " + string(errExecTooCostly.Text()[len("ERR "):]))
 	w.Send("SET", "other", "v")
-	w.Hears("+ OK")
+	w.Expect("+ OK")
 	c.Want("GET other", `"v"`)
 	c.Want("SELECT 1", "OK")
 	c.Want("GET k", "(nil)")

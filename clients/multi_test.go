@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestWatchedKeysCount: what a transaction's guards take in the log counts for max-request-size as its commands do.
+// TestWatchedKeysCount: a transaction's guards count toward max-request-size, as its commands do.
 func TestWatchedKeysCount(t *testing.T) {
 	n := startNode(t, "--max-request-size", "1mb")
 	w := n.wire(t)
@@ -26,17 +26,17 @@ func TestWatchedKeysCount(t *testing.T) {
 	}
 }
 
-// TestSessionCommandsBehindReads: what a transaction runs behind a read of the store may need the store for itself.
-func TestSessionCommandsBehindReads(t *testing.T) {
+// TestSessionCommandsAfterReads: a command that a transaction runs after a read may need the store's lock exclusively.
+func TestSessionCommandsAfterReads(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("SET a 1", "OK")
 	c.Want("MULTI", "OK")
 	c.Want("REVISION", "QUEUED")
-	c.Want("CONFIG SET maxmemory 1", "QUEUED") // has values leave memory
+	c.Want("CONFIG SET maxmemory 1", "QUEUED") // offloads values
 	c.Want("EXEC", "1) (integer) 1\n2) OK")
 }
 
-// TestRefusedTransactionKeepsNothing: behind a command that was refused none is kept any more, however many come.
+// TestRefusedTransactionKeepsNothing: after a refused command, no further commands are queued.
 func TestRefusedTransactionKeepsNothing(t *testing.T) {
 	n := startNode(t, "--max-request-size", "1mb")
 	c := n.dial(t)
@@ -53,7 +53,7 @@ func TestRefusedTransactionKeepsNothing(t *testing.T) {
 	c.Contains("EXEC", "EXECABORT")
 }
 
-// TestSessionCommandsSeeThePipeline: what a transaction asks the node itself is asked behind the writes in front of it.
+// TestSessionCommandsSeeThePipeline: a transaction's session commands run after the earlier writes of the pipeline.
 func TestSessionCommandsSeeThePipeline(t *testing.T) {
 	w := startNode(t).wire(t)
 	w.Append("SET", "a", "1")
@@ -69,14 +69,14 @@ func TestSessionCommandsSeeThePipeline(t *testing.T) {
 	}
 }
 
-// TestSelectInTransactions counts for what comes behind EXEC if that ran, and not if a watched key had changed.
+// TestSelectInTransactions: SELECT applies to the commands after EXEC if the transaction ran, and not if a watched key had changed.
 func TestSelectInTransactions(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
 	for db, change := range []string{"SET watched 1", "GET watched"} {
 		w.Send("WATCH", "watched")
 		w.Want("+ OK")
-		c.Say(change)
+		c.Run(change)
 		w.Append("MULTI")
 		w.Append("SELECT", "1")
 		w.Append("EXEC")
@@ -90,15 +90,14 @@ func TestSelectInTransactions(t *testing.T) {
 	}
 }
 
-// TestWatchWaitsForATick: WATCH of a key that only a tick of log time can judge is answered elsewhere than on the event loop, and what comes behind it
-// is not lost for that.
+// TestWatchWaitsForATick: WATCH of a key whose expiry needs a tick of log time is answered on the pool, and the commands after it are not lost.
 func TestWatchWaitsForATick(t *testing.T) {
 	t.Parallel()
 	w := startNode(t).wire(t)
 	for round := range 300 {
 		w.Send("SET", "k", "v", "PX", "1")
 		w.Want("+ OK")
-		for began := time.Now(); time.Since(began) < 2*time.Millisecond; { // until it is due, and log time is where it was
+		for began := time.Now(); time.Since(began) < 2*time.Millisecond; { // until the key is due, while log time has not advanced
 			w.Send("PING")
 			w.Want("+ PONG")
 		}
@@ -116,7 +115,7 @@ func TestWatchWaitsForATick(t *testing.T) {
 	}
 }
 
-// TestWatchOfMany takes time by the number of keys, and not by its square.
+// TestWatchOfMany: the time is not quadratic in the number of keys.
 func TestWatchOfMany(t *testing.T) {
 	t.Parallel()
 	const keys = 300_000

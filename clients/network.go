@@ -21,16 +21,16 @@ type network struct {
 	plain     []net.Listener // for TCP and unix sockets; see serve
 	tls       []net.Listener // for tls-port, one per address of bind
 	addresses []string
-	path      string        // path of the unix socket; empty if there is none
-	inside    *loop         // for connections that come from this process: see Service.Dial
-	begun     chan struct{} // closed when listen returns
-	ended     chan struct{} // closed by stop
+	unixPath  string        // path of the unix socket; empty if there is none
+	inProcess *loop         // for connections that come from this process: see Service.Dial
+	ready     chan struct{} // closed when listen returns
+	stopped   chan struct{} // closed by stop
 }
 
 // listen opens the client ports. New connections wait until all of them are open, so no command runs if a port is in use.
 func (svc *Service) listen() error {
-	n := &network{svc: svc, begun: make(chan struct{}), ended: make(chan struct{})}
-	defer close(n.begun)
+	n := &network{svc: svc, ready: make(chan struct{}), stopped: make(chan struct{})}
+	defer close(n.ready)
 	n.refusing.Store(true)
 	if err := n.open(); err != nil {
 		n.closeListeners()
@@ -45,7 +45,7 @@ func (svc *Service) listen() error {
 		svc.net = nil
 		return err
 	}
-	n.serveInside()
+	n.serveInProcess()
 	if err := n.listenTLS(); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (svc *Service) listen() error {
 	return nil
 }
 
-// servingLoops returns the loops to a goroutine that may run beside listen, as apply does. It returns none while there can be no session.
+// servingLoops returns the loops to a goroutine that may run concurrently with listen, as apply does. It returns none while there can be no session.
 func (svc *Service) servingLoops() []*loop {
 	if !svc.serving.Load() {
 		return nil
@@ -79,7 +79,7 @@ func (n *network) open() error {
 		if err != nil {
 			return err
 		}
-		n.path = path
+		n.unixPath = path
 		n.plain = append(n.plain, ln)
 		n.addresses = append(n.addresses, "unix://"+path)
 	}
@@ -93,16 +93,16 @@ func (n *network) listenTLS() error {
 	if port == 0 {
 		return nil
 	}
-	if err := n.svc.secure.Prepare(view); err != nil {
+	if err := n.svc.tls.Prepare(view); err != nil {
 		return err
 	}
-	n.svc.secure.Use()
+	n.svc.tls.Use()
 	l := newLoop(n.svc, len(n.svc.loops))
-	l.secure = true
-	l.goroutine(n.ended)
+	l.forTLS = true
+	l.startGoroutine(n.stopped)
 	n.svc.loops = append(n.svc.loops, l)
 	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-		n.tls = append(n.tls, n.svc.secure.Listener(l))
+		n.tls = append(n.tls, n.svc.tls.Listener(l))
 		n.addresses = append(n.addresses, "tls://"+address)
 	})
 	if err != nil {
@@ -133,13 +133,12 @@ func listenUnix(path string, perm os.FileMode) (net.Listener, error) {
 // stopAccepting makes the server answer new connections with an error from now on.
 func (n *network) stopAccepting() { n.refusing.Store(true) }
 
-// quiesce waits until every loop has run the functions posted to it so far, or until ctx ends. After that, no session parses further requests.
-// Otherwise clients that never pause would keep the node from ending.
+// quiesce waits until every loop has run the functions posted to it so far, or until ctx is done. After that, no session parses further requests. Otherwise clients that never pause would keep the node from shutting down.
 func (n *network) quiesce(ctx context.Context) {
 	for _, l := range n.svc.loops {
 		done := make(chan struct{})
 		l.post(func() {
-			l.ending = true
+			l.shuttingDown = true
 			close(done)
 		})
 		select {
@@ -150,12 +149,12 @@ func (n *network) quiesce(ctx context.Context) {
 	}
 }
 
-// stop closes all connections and ends the loops.
+// stop closes all connections and stops the loops.
 func (n *network) stop(ctx context.Context) {
-	close(n.ended)
+	close(n.stopped)
 	n.closeListeners()
 	for _, l := range n.svc.loops {
-		if l.secure {
+		if l.forTLS {
 			continue
 		}
 		select {
@@ -188,10 +187,10 @@ func addressText(a net.Addr) string {
 	return a.String()
 }
 
-// serveInside starts a loop for the console's connections alone, so that the console's reads do not delay clients.
-func (n *network) serveInside() {
+// serveInProcess starts a separate loop for the console's connections, so that the console's reads do not delay clients.
+func (n *network) serveInProcess() {
 	l := newLoop(n.svc, len(n.svc.loops))
-	l.goroutine(n.ended)
+	l.startGoroutine(n.stopped)
 	n.svc.loops = append(n.svc.loops, l)
-	n.inside = l
+	n.inProcess = l
 }

@@ -18,9 +18,9 @@ func (n *network) serve(loops []*loop) error {
 		if err != nil {
 			return fmt.Errorf("event loop: %w", err)
 		}
-		engines[i], l.wake, l.depart = engine, engine.Wake, engine.Flush
+		engines[i], l.wake, l.flushSockets = engine, engine.Wake, engine.Flush
 	}
-	if err := n.svc.writer.SyncBeside(func(fd int) error { return engines[0].Hear(fd, n.svc.synced) }); err != nil {
+	if err := n.svc.writer.StartBackgroundSync(func(fd int) error { return engines[0].WatchEventFD(fd, n.svc.onSyncDone) }); err != nil {
 		return err
 	}
 	next := 0
@@ -31,7 +31,7 @@ func (n *network) serve(loops []*loop) error {
 			next = (next + 1) % len(loops)
 			l.post(func() { n.opened(l, engine, fd, kind) })
 		}
-		if err := onDescriptor(ln, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
+		if err := withFD(ln, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
 			return err
 		}
 	}
@@ -42,7 +42,7 @@ func (n *network) serve(loops []*loop) error {
 		}()
 	}
 	go func() {
-		<-n.ended
+		<-n.stopped
 		for _, engine := range engines {
 			engine.Stop()
 		}
@@ -50,8 +50,8 @@ func (n *network) serve(loops []*loop) error {
 	return nil
 }
 
-// onDescriptor calls fn with the listener's file descriptor. The listener keeps it, so fn must not close it.
-func onDescriptor(ln net.Listener, fn func(fd int) error) error {
+// withFD calls fn with the listener's file descriptor. The listener keeps it, so fn must not close it.
+func withFD(ln net.Listener, fn func(fd int) error) error {
 	raw, err := ln.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return err
@@ -70,9 +70,9 @@ func (n *network) opened(l *loop, engine *evloop.Loop, fd int, kind transportKin
 		n.svc.log.Warn("accept a connection", "err", err)
 		return
 	}
-	c := &plainConn{Conn: conn, kind: kind, remote: n.path + ":0", local: n.path + ":0"}
+	c := &plainConn{Conn: conn, kind: kind, remote: n.unixPath + ":0", local: n.unixPath + ":0"}
 	if kind == overTCP {
-		c.local, c.remote = endsOf(fd)
+		c.local, c.remote = socketAddresses(fd)
 		n.setOptions(fd)
 	}
 	if refusal := n.svc.admit(c); !refusal.IsNone() {
@@ -98,8 +98,8 @@ func (n *network) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, probes)
 }
 
-// endsOf returns the addresses of a connection. remote is empty if the client has gone already.
-func endsOf(fd int) (local, remote string) {
+// socketAddresses returns the addresses of a connection. remote is empty if the client has gone already.
+func socketAddresses(fd int) (local, remote string) {
 	if a, err := unix.Getsockname(fd); err == nil {
 		local = socketAddress(a)
 	}
@@ -135,8 +135,8 @@ type plainConn struct {
 
 func (c *plainConn) Write(b []byte) (int, error) {
 	c.Conn.Write(b)
-	if c.session.closing || c.session.ended {
-		c.Conn.Flush() // the session closes the connection when the socket has taken everything, so it must know now
+	if c.session.closing || c.session.inputClosed {
+		c.Conn.Flush() // the session closes the connection once the socket has accepted everything, so it must know now
 	}
 	return len(b), nil
 }
@@ -151,8 +151,8 @@ func (c *plainConn) Received(b []byte) {
 	c.session.feed(b)
 }
 
-// Taken has the loop flush the session, as the socket has taken some of the bytes that waited.
-func (c *plainConn) Taken() { c.session.loop.touch(c.session) }
+// Drained makes the loop flush the session, because the socket has accepted some buffered bytes.
+func (c *plainConn) Drained() { c.session.loop.markDirty(c.session) }
 
 // Ended tells the session that the client sends nothing more. Without an error, the client may still read replies.
-func (c *plainConn) Ended(err error) { c.session.sideEnded(err) }
+func (c *plainConn) Ended(err error) { c.session.onInputClosed(err) }

@@ -5,7 +5,7 @@ package clients
 // serve serves every connection with goroutines of its own, as TLS connections are served everywhere. There is no event loop for this system.
 func (n *network) serve(loops []*loop) error {
 	for _, l := range loops {
-		l.goroutine(n.ended)
+		l.startGoroutine(n.ended)
 	}
 	for i, ln := range n.plain {
 		go n.accept(loops[i%len(loops)], ln, kindOf(ln))

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	streamReadBytes  = 32 << 10               // bytes of one read at most
-	streamWriteBytes = 64 << 10               // bytes of one write at most. Buffered changes only after a write
-	acceptPause      = 100 * time.Millisecond // after a failed accept, since descriptors may become free
+	streamReadBytes  = 32 << 10               // maximum size of one read
+	streamWriteBytes = 64 << 10               // maximum size of one write. Buffered changes only after a write
+	acceptRetryDelay = 100 * time.Millisecond // after a failed accept, since descriptors may become free
 	arrivingMax      = 16                     // accepted connections of a listener that are not yet admitted or refused
 )
 
@@ -31,16 +31,15 @@ func (n *network) accept(l *loop, ln net.Listener, kind transportKind) {
 				return
 			}
 			n.svc.log.Warn("accept a connection", "err", err)
-			time.Sleep(acceptPause)
+			time.Sleep(acceptRetryDelay)
 			continue
 		}
 		arriving <- struct{}{}
-		go n.serveStream(l, newStreamConn(c, kind, n.path), func() { <-arriving })
+		go n.serveStream(l, newStreamConn(c, kind, n.unixPath), func() { <-arriving })
 	}
 }
 
-// serveStream reads one connection, and feeds the bytes to its session on the loop. It reads on only when the session has taken them, so that a client
-// cannot send faster than it is served. It calls arrived when the connection is admitted or refused.
+// serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more only after the session has consumed them, so that a client cannot send faster than it is served. It calls arrived when the connection is admitted or refused.
 func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
 	opened := make(chan *Session)
 	l.post(func() {
@@ -54,8 +53,8 @@ func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
 		opened <- l.newSession(t)
 	})
 	s := <-opened
-	if s == nil && t.kind == overTLS && n.svc.full() {
-		t.conn.Close() // without the refusal, as in Redis: it would wait for the TLS handshake, and clients that never begin one could take all descriptors
+	if s == nil && t.kind == overTLS && n.svc.atMaxClients() {
+		t.conn.Close() // without the refusal, as in Redis: sending it would wait for the TLS handshake, and clients that never start one could use up all descriptors
 	}
 	arrived()
 	if s == nil {
@@ -72,13 +71,13 @@ func (n *network) serveStream(l *loop, t *streamConn, arrived func()) {
 				fed <- struct{}{}
 			})
 			<-fed
-			t.awaitTurn()
+			t.awaitResume()
 		}
 		if err != nil {
 			if errors.Is(err, io.EOF) {
 				err = nil
 			}
-			l.post(func() { s.sideEnded(err) })
+			l.post(func() { s.onInputClosed(err) })
 			return
 		}
 	}
@@ -90,66 +89,66 @@ type streamConn struct {
 	kind transportKind
 	path string // of a unix socket
 
-	mu     sync.Mutex
-	more   *sync.Cond   // signalled when buf has bytes to send, and by Close
-	turn   *sync.Cond   // signalled when awaitTurn may have to return
-	buf    []byte       // written, and not yet taken by pump
-	rest   pieces.Queue // behind buf
-	spare  []byte       // an empty buffer that replaces buf when pump takes it; only pump uses it
-	inHand int          // bytes that pump has taken from buf and not sent yet
-	halted bool         // the reader waits, so that the client has to wait too
-	broken bool         // a write has failed, so nothing more can be sent
-	closed bool
+	mu          sync.Mutex
+	hasOutput   *sync.Cond   // signalled when buf has bytes to send, and by Close
+	mayRead     *sync.Cond   // signalled when awaitResume may have to return
+	buf         []byte       // written, and not yet taken by writeLoop
+	overflow    pieces.Queue // sent after buf
+	spare       []byte       // an empty buffer that replaces buf when writeLoop takes it; only writeLoop uses it
+	sending     int          // bytes that writeLoop has taken from buf and not sent yet
+	readPaused  bool         // the reader waits, so that the client has to wait too
+	writeFailed bool         // a write has failed, so nothing more can be sent
+	closed      bool
 }
 
 func newStreamConn(c net.Conn, kind transportKind, path string) *streamConn {
 	t := &streamConn{conn: c, kind: kind, path: path}
-	t.more, t.turn = sync.NewCond(&t.mu), sync.NewCond(&t.mu)
-	go t.pump()
+	t.hasOutput, t.mayRead = sync.NewCond(&t.mu), sync.NewCond(&t.mu)
+	go t.writeLoop()
 	return t
 }
 
 // Write buffers all of b, and never fails. After a write error it drops the bytes; the goroutine that reads will find the connection broken.
 func (t *streamConn) Write(b []byte) (int, error) {
 	t.mu.Lock()
-	if t.rest.Len() > 0 {
-		t.rest.Write(b)
-	} else if !t.broken {
+	if t.overflow.Len() > 0 {
+		t.overflow.Write(b)
+	} else if !t.writeFailed {
 		t.buf = append(t.buf, b...)
 	}
 	t.mu.Unlock()
-	t.more.Signal()
+	t.hasOutput.Signal()
 	return len(b), nil
 }
 
 // Give is Write without a copy.
 func (t *streamConn) Give(piece []byte) {
 	t.mu.Lock()
-	if !t.broken {
-		t.rest.Give(piece)
+	if !t.writeFailed {
+		t.overflow.Give(piece)
 	}
 	t.mu.Unlock()
-	t.more.Signal()
+	t.hasOutput.Signal()
 }
 
-// pump sends the bytes that Write has buffered. It closes the connection after an error, or after Close when all bytes are sent.
-func (t *streamConn) pump() {
+// writeLoop sends the bytes that Write has buffered. It closes the connection after an error, or after Close when all bytes are sent.
+func (t *streamConn) writeLoop() {
 	defer t.conn.Close()
 	for {
 		t.mu.Lock()
-		for len(t.buf)+t.rest.Len() == 0 && !t.closed {
-			t.more.Wait()
+		for len(t.buf)+t.overflow.Len() == 0 && !t.closed {
+			t.hasOutput.Wait()
 		}
-		given := len(t.buf) == 0 && t.rest.Len() > 0
+		given := len(t.buf) == 0 && t.overflow.Len() > 0
 		if given {
-			t.buf = t.rest.Take(t.rest.Len())
+			t.buf = t.overflow.Take(t.overflow.Len())
 		}
 		if len(t.buf) == 0 {
 			t.mu.Unlock()
 			return
 		}
 		out := t.buf
-		t.buf, t.inHand = t.spare[:0], len(out)
+		t.buf, t.sending = t.spare[:0], len(out)
 		t.mu.Unlock()
 		if !t.send(out) {
 			return
@@ -166,9 +165,9 @@ func (t *streamConn) send(b []byte) bool {
 		n, err := t.conn.Write(b[:min(len(b), streamWriteBytes)])
 		b = b[n:]
 		t.mu.Lock()
-		if t.inHand = len(b); err != nil {
-			t.broken, t.buf, t.rest, t.inHand = true, nil, pieces.Queue{}, 0
-			t.turn.Signal()
+		if t.sending = len(b); err != nil {
+			t.writeFailed, t.buf, t.overflow, t.sending = true, nil, pieces.Queue{}, 0
+			t.mayRead.Signal()
 		}
 		t.mu.Unlock()
 		if err != nil {
@@ -178,38 +177,38 @@ func (t *streamConn) send(b []byte) bool {
 	return true
 }
 
-// Buffered returns how many bytes are written and not yet taken by the socket.
+// Buffered returns how many written bytes the socket has not accepted yet.
 func (t *streamConn) Buffered() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.buf) + t.rest.Len() + t.inHand
+	return len(t.buf) + t.overflow.Len() + t.sending
 }
 
-// Halt stops the goroutine that reads the connection while on is true.
-func (t *streamConn) Halt(on bool) {
+// PauseReading stops the goroutine that reads the connection while on is true.
+func (t *streamConn) PauseReading(on bool) {
 	t.mu.Lock()
-	t.halted = on
+	t.readPaused = on
 	t.mu.Unlock()
-	t.turn.Signal()
+	t.mayRead.Signal()
 }
 
-// awaitTurn waits while the connection is halted.
-func (t *streamConn) awaitTurn() {
+// awaitResume waits while reading is paused.
+func (t *streamConn) awaitResume() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for t.halted && !t.closed && !t.broken {
-		t.turn.Wait()
+	for t.readPaused && !t.closed && !t.writeFailed {
+		t.mayRead.Wait()
 	}
 }
 
-// Close ends the connection after the buffered bytes are sent, for which they have lingerMax. It does not wait for that.
+// Close closes the connection after the buffered bytes are sent, or after lingerMax. It does not wait for that.
 func (t *streamConn) Close() {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
-	t.turn.Signal()
-	t.conn.SetDeadline(time.Now().Add(lingerMax)) // pump must end even if the client reads nothing, or never begins its TLS handshake
-	t.more.Signal()
+	t.mayRead.Signal()
+	t.conn.SetDeadline(time.Now().Add(lingerMax)) // writeLoop must exit even if the client reads nothing, or never starts its TLS handshake
+	t.hasOutput.Signal()
 }
 
 func (t *streamConn) Kind() transportKind { return t.kind }

@@ -9,136 +9,133 @@ import (
 
 // Limits of the commands that wait for replies, and of the replies that wait for the client.
 const (
-	// pendingMax bounds the commands of one pipeline that wait for their replies; beyond it the connection is
-	// not parsed on. A session starts with windowFirst and is given more as long as its replies are small.
-	pendingMax  = 16 << 10
-	windowFirst = 64
-	// aheadMax bounds the bytes of replies that are made for one session at a time. The window estimates them by the size of the latest replies.
-	aheadMax = 16 << 20
-	// applyAhead bounds the time that the pending writes of one session will take, since those of other clients come behind them. The window estimates it
-	// by the time of the latest writes.
-	applyAhead = 50 * time.Millisecond
-	// unsentMax is how many bytes of replies may wait for a client without a limit of its own; beyond it the
-	// client's commands wait too. Redis makes replies for as long as it has memory.
+	// pendingMax bounds the commands of one pipeline that wait for their replies; beyond it the session stops parsing. A session starts with windowInitial, and its window grows as long as its replies are small.
+	pendingMax    = 16 << 10
+	windowInitial = 64
+	// windowBytesMax bounds the bytes of replies that are built for one session at a time. The window estimates them from the size of recent replies.
+	windowBytesMax = 16 << 20
+	// windowApplyTimeMax bounds the time that one session's pending writes will take, because the writes of other clients queue after them. The window estimates it from the duration of recent writes.
+	windowApplyTimeMax = 50 * time.Millisecond
+	// unsentMax is how many bytes of replies may wait for a client that has no limit of its own; beyond it the client's commands wait too. Redis keeps building replies as long as it has memory.
 	unsentMax = 64 << 20
-	// strangerUnsentMax is how many bytes of replies may wait for a client that has not authenticated. Such a client gets little more than errors.
-	strangerUnsentMax = 64 << 10
-	// unsentCheck is how many bytes of replies are gathered before the limits are checked.
-	unsentCheck = 256 << 10
+	// unauthenticatedUnsentMax is how many bytes of replies may wait for a client that has not authenticated. Such a client gets little more than errors.
+	unauthenticatedUnsentMax = 64 << 10
+	// outputCheckBytes is how many bytes of replies accumulate before the limits are checked.
+	outputCheckBytes = 256 << 10
 
-	lingerTick = 5 * time.Millisecond // between looks at a socket that has yet to take something
-	lingerMax  = 10 * time.Second     // for which the client of a closing socket may take nothing
+	socketPollInterval = 5 * time.Millisecond // between checks of a socket that has unsent bytes
+	lingerMax          = 10 * time.Second     // how long the client of a closing socket may read nothing
 )
 
-// window bounds the replies that one session waits for. It opens while they are small and come soon, and shuts when they are large, since all
-// that are asked for at once are in memory at once, or take long:
+// window bounds the number of replies that one session waits for. It grows while they are small and fast, and shrinks when they are large or slow, because all replies that are requested together are in memory together:
 //
 //	a pipeline of SETs: 64, 128, ... 16384 commands at a time
 //	a pipeline of GETs of 1 MB: 64, then 16 commands at a time
 //	a pipeline of COPYs that take 2 ms each: 64, then 25 commands at a time
 //	a thousand SETs and then such COPYs: 64, 128, ... SETs, 64 COPYs, then 25
 type window struct {
-	size  int
-	heavy int    // bytes of the largest reply of late
-	full  bool   // the session parked because of it
-	known uint64 // kinds of commands that it was opened for: see entry.kind
+	size           int
+	recentReplyMax int    // bytes of the largest recent reply
+	wasFull        bool   // the session parked because the window was full
+	seenKinds      uint64 // kinds of commands that the session has sent: see entry.kindBit
 }
 
-// holds notes, if pending replies fill the window, that it was full. For a command that is new to the session it is as at first: it may take a
-// thousand times as long as those before.
-func (w *window) holds(pending int, kind uint64) bool {
-	if w.known&kind == 0 {
-		w.known |= kind
-		w.size, w.full = windowFirst, false
+// isFull reports whether the pending replies fill the window, and records it if so. A kind of command that is new to the session resets the window, because it may take a thousand times as long as the earlier ones.
+func (w *window) isFull(pending int, kind uint64) bool {
+	if w.seenKinds&kind == 0 {
+		w.seenKinds |= kind
+		w.size, w.wasFull = windowInitial, false
 		return pending >= w.size
 	}
 	if pending < w.size {
 		return false
 	}
-	w.full = true
+	w.wasFull = true
 	return true
 }
 
-// open reports whether a session that parked may go on, with that many replies pending. applyTime is the time of a write in nanoseconds.
-func (w *window) open(pending int, applyTime int64) bool {
+// tryReopen reports whether a parked session may continue with that many replies pending, and resizes the window if it was full. applyTime is the duration of a write in nanoseconds.
+func (w *window) tryReopen(pending int, applyTime int64) bool {
 	if pending > w.size/2 {
 		return false
 	}
-	if w.full {
-		w.full = false
-		w.size = max(1, min(2*w.size, pendingMax, aheadMax/max(1, w.heavy), int(int64(applyAhead)/max(1, applyTime))))
+	if w.wasFull {
+		w.wasFull = false
+		w.size = max(1, min(2*w.size, pendingMax, windowBytesMax/max(1, w.recentReplyMax), int(int64(windowApplyTimeMax)/max(1, applyTime))))
 	}
 	return true
 }
 
-// replied takes note of the size of one reply.
-func (w *window) replied(bytes int) { w.heavy = max(bytes, w.heavy-w.heavy/8) }
-
-// unsent describes the replies that the client has not taken yet.
-type unsent struct {
-	held      bool  // too much: nothing is parsed
-	missed    bool  // and not every change of a key was told: see hearInvalid
-	pieces    int   // bytes of a transaction's reply that wait for what is in front of them
-	lingering bool  // a look at the socket is due
-	softSince int64 // monotonic nanoseconds; when the soft limit was passed, 0 below it
-	buffered  int   // bytes beside Session.out, when they were last counted
-	last      int   // bytes at the last look while closing
-	moved     int64 // monotonic nanoseconds; when there were fewer than before
-	taken     int64 // bytes, when closeIdle last looked while some waited
+// recordReply records the size of one reply.
+func (w *window) recordReply(bytes int) {
+	w.recentReplyMax = max(bytes, w.recentReplyMax-w.recentReplyMax/8)
 }
 
-// replied accounts for one reply that waited for its turn and has just been appended to out.
-func (s *Session) replied(bytes int) {
-	s.window.replied(bytes)
-	s.weigh()
+// outputState describes the replies that the client has not read yet.
+type outputState struct {
+	throttled          bool  // too much is unsent, so nothing is parsed
+	missedInvalidation bool  // an invalidation was dropped while throttled: see sendInvalidation
+	pieceBytes         int   // bytes of a transaction's reply that wait for earlier output
+	pollScheduled      bool  // pollSocketSoon has started a timer
+	softSince          int64 // monotonic nanoseconds; when the soft limit was exceeded, 0 below it
+	buffered           int   // unsent bytes outside Session.out, when they were last counted
+	closingBytes       int   // unsent bytes at the last check while closing
+	lastProgress       int64 // monotonic nanoseconds; when closingBytes last decreased
+	acceptedBytes      int64 // bytes that the socket had accepted when closeIdle last found unsent output
 }
 
-// weigh checks the limits when many bytes of replies have gathered. Then it may close the client, or make its commands wait.
-func (s *Session) weigh() {
-	if len(s.out) >= unsentCheck {
+// recordReply accounts for one pending reply that has just been appended to out.
+func (s *Session) recordReply(bytes int) {
+	s.window.recordReply(bytes)
+	s.checkOutputIfLarge()
+}
+
+// checkOutputIfLarge checks the limits once many bytes of replies have accumulated. It may then close or throttle the client.
+func (s *Session) checkOutputIfLarge() {
+	if len(s.out) >= outputCheckBytes {
 		s.checkOutput()
-		s.measure()
+		s.reportMemory()
 	}
 }
 
-// checkOutput compares the replies that the client has not taken with client-output-buffer-limit and unsentMax.
+// checkOutput compares the replies that the client has not read with client-output-buffer-limit and unsentMax.
 func (s *Session) checkOutput() {
-	s.unsent.buffered = s.conn.Buffered() + s.long.Len()
-	n := int64(len(s.out) + len(s.subs.heard) + s.unsent.buffered)
-	s.info.output.Store(n)
+	s.output.buffered = s.conn.Buffered() + s.longReplies.Len()
+	n := int64(len(s.out) + len(s.subs.deferred) + s.output.buffered)
+	s.info.outputBytes.Store(n)
 	if n == 0 {
-		s.unsent.softSince = 0
-		s.hold(false)
+		s.output.softSince = 0
+		s.setThrottled(false)
 		return
 	}
 	limit := s.svc.limits.Load().Output
-	if s.listens() {
+	if s.isSubscriber() {
 		limit = s.svc.limits.Load().PubSub
 	}
-	if s.export != nil { // is sent no more than it takes
+	if s.export != nil { // an export is sent no faster than the client reads it
 		limit = conf.OutputLimit{}
 	}
 	if !s.authenticated {
-		limit = conf.OutputLimit{Hard: strangerUnsentMax}
+		limit = conf.OutputLimit{Hard: unauthenticatedUnsentMax}
 	}
 	now := s.svc.mono()
 	if limit.Soft <= 0 || n <= limit.Soft {
-		s.unsent.softSince = 0
-	} else if s.unsent.softSince == 0 {
-		s.unsent.softSince = now
+		s.output.softSince = 0
+	} else if s.output.softSince == 0 {
+		s.output.softSince = now
 	}
-	soft := s.unsent.softSince != 0 && now-s.unsent.softSince >= int64(secondsOf(limit.SoftSeconds))
+	soft := s.output.softSince != 0 && now-s.output.softSince >= int64(secondsOf(limit.SoftSeconds))
 	if limit.Hard > 0 && n > limit.Hard || soft {
 		s.svc.log.Warn("client closed for overcoming of output buffer limits", "client", s.info.id, "bytes", n)
 		s.out = nil
 		s.close()
 		return
 	}
-	most := max(unsentMax, limit.Hard)
-	s.hold(n > most || s.unsent.held && n > most/2)
+	throttleAt := max(unsentMax, limit.Hard)
+	s.setThrottled(n > throttleAt || s.output.throttled && n > throttleAt/2)
 }
 
-// replyShare is the part of this node's memory that one reply may take where client-output-buffer-limit has no hard limit.
+// One reply may use 1/replyShare of this node's memory if client-output-buffer-limit has no hard limit.
 const replyShare = 4
 
 // replyMax is how many bytes one reply may take.
@@ -149,9 +146,8 @@ func (svc *Service) replyMax() int64 {
 	return svc.memory / replyShare
 }
 
-// overflows closes a client whose reply was cut off at the hard limit of client-output-buffer-limit; text is that of an error reply. Where there is no such
-// limit, the client is told the error.
-func (s *Session) overflows(text []byte) bool {
+// closeOnOverflow closes a client whose reply was truncated at the hard limit of client-output-buffer-limit, and reports whether it did. text is the text of an error reply. Without a hard limit, the client gets the error instead.
+func (s *Session) closeOnOverflow(text []byte) bool {
 	if string(text) != string(command.ReplyTooLong) || s.svc.limits.Load().Output.Hard == 0 {
 		return false
 	}
@@ -161,71 +157,71 @@ func (s *Session) overflows(text []byte) bool {
 	return true
 }
 
-// full reports whether the session's reads have to wait until the client has taken some replies. The window cannot ensure that, since the size of a reply is
-// not known before: it would allow 64 replies to GETs of 100 MB, and thousands after small ones. If client-output-buffer-limit has a hard limit, that ends the
-// connection instead, and no read waits.
-func (s *Session) full() bool {
-	return len(s.out)+s.unsent.buffered > aheadMax && s.svc.limits.Load().Output.Hard == 0
+// outputFull reports whether the session's reads have to wait until the client has read some replies. The window cannot ensure that, because the size of a reply is not known in advance: it would allow 64 replies to GETs of 100 MB, and thousands after small ones. If client-output-buffer-limit has a hard limit, that closes the connection instead, and no read waits.
+func (s *Session) outputFull() bool {
+	return len(s.out)+s.output.buffered > windowBytesMax && s.svc.limits.Load().Output.Hard == 0
 }
 
-// goOnReading has the pool run the reads that were put off. If they wait for the client to take replies, it looks at the socket again soon.
-func (s *Session) goOnReading() {
+// resumeDeferredReads starts the deferred reads on the pool. If they have to wait for the client to read replies, it checks the socket again soon.
+func (s *Session) resumeDeferredReads() {
 	switch {
-	case !s.readsWait():
-	case s.full():
-		s.linger()
+	case !s.hasStalledReads():
+	case s.outputFull():
+		s.pollSocketSoon()
 	default:
-		s.readOffLoop()
+		s.runDeferredReads()
 	}
 }
 
-// readsWait reports whether reads were put off that no goroutine of the pool works on.
-func (s *Session) readsWait() bool { return len(s.again) > 0 && !s.catching && !s.closed }
+// hasStalledReads reports whether there are deferred reads that the pool is not working on.
+func (s *Session) hasStalledReads() bool {
+	return len(s.deferredReads) > 0 && !s.deferredRunning && !s.closed
+}
 
-// hold stops the session's parsing or lets it go on. While it is stopped, the session looks at the socket regularly, since there may be no other event.
-func (s *Session) hold(held bool) {
-	if s.unsent.held && !held {
-		s.loop.touch(s)
-		s.hearMissed()
+// setThrottled stops or resumes the session's parsing. A throttled session polls its socket, because there may be no other event.
+func (s *Session) setThrottled(throttled bool) {
+	if s.output.throttled && !throttled {
+		s.loop.markDirty(s)
+		s.flushCacheIfMissed()
 	}
-	if s.unsent.held = held; held {
-		s.linger()
+	if s.output.throttled = throttled; throttled {
+		s.pollSocketSoon()
 	}
 }
 
-// checkUnread checks the limits of clients that have not taken all replies, since a soft limit ends them only after some time.
+// checkUnread checks the limits of clients that have unread replies, because a soft limit closes them only after some time.
 func (svc *Service) checkUnread() {
 	for _, s := range svc.clients.all() {
-		if s.info.output.Load() > 0 {
-			s.loop.post(func() { s.loop.touch(s) })
+		if s.info.outputBytes.Load() > 0 {
+			s.loop.post(func() { s.loop.markDirty(s) })
 		}
 	}
 }
 
-// linger looks at the session again soon, unless its transport touches it when the socket has taken bytes.
-func (s *Session) linger() {
-	if s.unsent.lingering || tellsTaken(s.conn) && s.conn.Buffered() > 0 {
+// pollSocketSoon flushes the session again soon, unless its transport marks it dirty when the socket accepts bytes.
+func (s *Session) pollSocketSoon() {
+	if s.output.pollScheduled || reportsDrained(s.conn) && s.conn.Buffered() > 0 {
 		return
 	}
-	s.unsent.lingering = true
-	time.AfterFunc(lingerTick, func() {
+	s.output.pollScheduled = true
+	time.AfterFunc(socketPollInterval, func() {
 		s.loop.post(func() {
-			s.unsent.lingering = false
-			s.loop.touch(s)
+			s.output.pollScheduled = false
+			s.loop.markDirty(s)
 		})
 	})
 }
 
-// closeIdle closes a client that has sent nothing since before, unless it waits for a reply or is taking one.
+// closeIdle closes a client that has sent nothing since the time before, unless it is waiting for a reply or reading one.
 func (s *Session) closeIdle(before int64) {
 	if s.info.lastUsed.Load() >= before {
 		return
 	}
-	busy := s.waiting || s.parked || s.pendingWrites+s.pendingReads > 0
-	if unsent := s.conn.Buffered(); unsent > 0 {
-		taken := s.left - int64(unsent)
-		busy = busy || taken != s.unsent.taken
-		s.unsent.taken = taken
+	busy := s.suspended || s.parked || s.pendingWrites+s.pendingReads > 0
+	if buffered := s.conn.Buffered(); buffered > 0 {
+		taken := s.bytesWritten - int64(buffered)
+		busy = busy || taken != s.output.acceptedBytes
+		s.output.acceptedBytes = taken
 	}
 	if !busy {
 		s.close()
@@ -234,10 +230,10 @@ func (s *Session) closeIdle(before int64) {
 	s.info.lastUsed.Store(s.svc.mono())
 }
 
-// finishClosing closes a session that is to end, when everything is answered and the client has taken all replies, or none of them for a long time.
+// finishClosing closes a closing session once everything is answered, and the client has either read all replies or read nothing for lingerMax.
 func (s *Session) finishClosing() {
-	wait := s.readsWait()
-	if !wait && (s.pendingWrites+s.pendingReads > 0 || !s.closing && (!s.ended || s.stuck())) {
+	wait := s.hasStalledReads()
+	if !wait && (s.pendingWrites+s.pendingReads > 0 || !s.closing && (!s.inputClosed || s.mustWait())) {
 		return
 	}
 	n, now := s.conn.Buffered(), s.svc.mono()
@@ -248,30 +244,29 @@ func (s *Session) finishClosing() {
 		s.close()
 		return
 	}
-	if s.unsent.moved == 0 || n < s.unsent.last {
-		s.unsent.moved = now
+	if s.output.lastProgress == 0 || n < s.output.closingBytes {
+		s.output.lastProgress = now
 	}
-	if s.unsent.last = n; now-s.unsent.moved > int64(lingerMax) {
+	if s.output.closingBytes = n; now-s.output.lastProgress > int64(lingerMax) {
 		s.close()
 		return
 	}
-	s.linger()
+	s.pollSocketSoon()
 }
 
-// sideEnded is called when a client sends no more. If err is nil, it still reads, as in `printf ... | nc`. Then its commands are run and answered, up to one
-// that would wait.
-func (s *Session) sideEnded(err error) {
+// onInputClosed is called when a client stops sending. If err is nil, the client is still reading, as in `printf ... | nc`. Its commands are then run and answered, up to the first one that would block.
+func (s *Session) onInputClosed(err error) {
 	if err != nil || s.export != nil || s.closed {
-		s.gone()
+		s.tearDown()
 		s.conn.Close()
 		return
 	}
-	s.ended = true
-	s.sharding.sideEnded()
+	s.inputClosed = true
+	s.sharding.onHalfClose()
 	if s.blocked != nil {
-		s.blocked.leave()
+		s.blocked.onHalfClose()
 	}
-	s.loop.touch(s)
+	s.loop.markDirty(s)
 }
 
 // closeIdle closes clients that have sent nothing for the number of seconds in the directive timeout. It spares replicas, monitors, subscribers and

@@ -15,8 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestFirstBurst sends, as the first thing on a connection, a pipeline of GETs of large values: no more replies are made than the
-// client takes, and it gets all of them in order, and behind them those of a pipeline of small ones with a large jump.
+// TestFirstBurst starts a connection with a pipeline of GETs of large values. No more replies are built than the client reads, and it gets all of them in order. The same holds when the large values follow a pipeline of small ones.
 func TestFirstBurst(t *testing.T) {
 	t.Parallel()
 	const large, gets = 3 << 20, 64
@@ -63,7 +62,7 @@ func TestFirstBurst(t *testing.T) {
 	}
 }
 
-// TestBurstOfChannels: what the session answers itself is not made beyond its bound either, however short the question.
+// TestBurstOfChannels: replies to session commands are bounded too, however short the request.
 func TestBurstOfChannels(t *testing.T) {
 	t.Parallel()
 	const large, asked = 1 << 20, 200
@@ -91,9 +90,8 @@ func TestBurstOfChannels(t *testing.T) {
 	w.Want("+ PONG")
 }
 
-// TestBurstBehindWrites mixes writes with GETs of large values, which ride in the writes' batch. What the batch has no room for is made
-// later, for a client that takes it, and shows what was true at its place: not what the writes behind it made of that.
-func TestBurstBehindWrites(t *testing.T) {
+// TestBurstAfterWrites mixes writes with GETs of large values, which run inline in the writes' batch. Replies that do not fit into the batch are built later, as the client reads, and show the state at their position, not the effects of later writes.
+func TestBurstAfterWrites(t *testing.T) {
 	t.Parallel()
 	const large, rounds = 3 << 20, 60
 	n := startNode(t)
@@ -126,7 +124,7 @@ func TestBurstBehindWrites(t *testing.T) {
 	}
 }
 
-// listener is a client of RESP3 that subscribes to news, with its id, and another one, which has set big to so many bytes.
+// listener returns a RESP3 client that is subscribed to the channel news, its ID, and another client that has set the key big to large bytes.
 func (n *testNode) listener(t *testing.T, large int) (c *testClient, w *wireClient, id int64) {
 	t.Helper()
 	c, w = n.dial(t), n.wire(t)
@@ -134,7 +132,7 @@ func (n *testNode) listener(t *testing.T, large int) (c *testClient, w *wireClie
 	w.Send("HELLO", "3")
 	w.Next()
 	w.Send("SUBSCRIBE", "news")
-	w.Hears("> subscribe news 1")
+	w.Expect("> subscribe news 1")
 	w.Send("CLIENT", "ID")
 	r, err := w.Read()
 	if err != nil {
@@ -143,7 +141,7 @@ func (n *testNode) listener(t *testing.T, large int) (c *testClient, w *wireClie
 	return c, w, r.Int
 }
 
-// TestTransactionOfLargeReplies: EXEC's reply is given to the client as it takes it, and no message gets into its middle.
+// TestTransactionOfLargeReplies: EXEC's reply is sent as the client reads it, and no message is inserted into it.
 func TestTransactionOfLargeReplies(t *testing.T) {
 	t.Parallel()
 	const large, gets = 1 << 20, 100
@@ -173,12 +171,12 @@ func TestTransactionOfLargeReplies(t *testing.T) {
 			t.Fatalf("GET %d = %.40q", i, e.Text)
 		}
 	}
-	w.Hears("> message news 1", "$ behind")
+	w.Expect("> message news 1", "$ behind")
 	w.Send("PING")
-	w.Hears("+ PONG")
+	w.Expect("+ PONG")
 }
 
-// TestTransactionsInARow: of two long replies of EXEC, one behind the other, no message gets into the second either.
+// TestTransactionsInARow: with two consecutive long replies of EXEC, no message is inserted into the second either.
 func TestTransactionsInARow(t *testing.T) {
 	t.Parallel()
 	const large = 1 << 20
@@ -203,11 +201,11 @@ func TestTransactionsInARow(t *testing.T) {
 			t.Fatalf("EXEC %d has %d replies, %v; want %d", i+1, len(exec.Elems), err, count)
 		}
 	}
-	w.Hears("> message news 1", "$ behind")
+	w.Expect("> message news 1", "$ behind")
 }
 
-// TestCompactionPassesLateReads: another client's COMPACT costs nobody the answers to reads that were put off.
-func TestCompactionPassesLateReads(t *testing.T) {
+// TestCompactionPassesDeferredReads: another client's COMPACT does not make deferred reads fail.
+func TestCompactionPassesDeferredReads(t *testing.T) {
 	const large, reads = 1 << 20, 60
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
@@ -224,67 +222,67 @@ func TestCompactionPassesLateReads(t *testing.T) {
 	w.Send("GET", "big")
 	watchOutput(t, c, r.Int, large)
 	c.Want("SET big new", "OK")
-	c.Want("COMPACT "+strings.TrimPrefix(c.Say("REVISION"), "(integer) "), "OK")
+	c.Want("COMPACT "+strings.TrimPrefix(c.Run("REVISION"), "(integer) "), "OK")
 	if r, err := w.Read(); err != nil || r.Text != "OK" {
 		t.Fatal(r, err)
 	}
-	news := 0
+	newValues := 0
 	for i := range reads {
 		switch r, err := w.Read(); {
 		case err != nil:
 			t.Fatal(err)
 		case r.Text == "new":
-			news++
-		case len(r.Text) != large || news > 0:
-			t.Fatalf("reply %d is %.40q, after %d new ones", i, r.Text, news)
+			newValues++
+		case len(r.Text) != large || newValues > 0:
+			t.Fatalf("reply %d is %.40q, after %d new ones", i, r.Text, newValues)
 		}
 	}
-	if news == 0 {
+	if newValues == 0 {
 		t.Error("no read was late")
 	}
 }
 
-// TestStrangerThatNeverReads: a client without the password cannot make the node keep replies that it does not take.
-func TestStrangerThatNeverReads(t *testing.T) {
+// TestUnauthenticatedClientThatNeverReads: a client without the password cannot make the node buffer replies that it does not read.
+func TestUnauthenticatedClientThatNeverReads(t *testing.T) {
 	const sent = 32 << 20
 	stranger, err := net.Dial("tcp", startNode(t, "--requirepass", "secret").addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stranger.Close()
-	stranger.SetDeadline(time.Now().Add(talk.Patience))
+	stranger.SetDeadline(time.Now().Add(talk.Timeout))
 	pings := bytes.Repeat([]byte("PING\r\n"), sent/6)
 	if n, err := stranger.Write(pings); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%d bytes of PINGs were taken from a stranger who reads nothing, %v", n, err)
 	}
 }
 
-// watchOutput holds a client that does not read to what may be made for it, until nothing more is.
+// watchOutput checks that the output of a client that does not read stays within its bound, until it stops growing.
 func watchOutput(t *testing.T, c *testClient, id int64, large int) {
 	t.Helper()
 	pattern := regexp.MustCompile(` omem=(\d+) `)
-	most, same := int64(0), 0
-	for end := time.Now().Add(talk.Patience); same < 100 && time.Now().Before(end); {
-		list := c.Say(fmt.Sprint("CLIENT LIST ID ", id))
+	largest, same := int64(0), 0
+	for end := time.Now().Add(talk.Timeout); same < 100 && time.Now().Before(end); {
+		list := c.Run(fmt.Sprint("CLIENT LIST ID ", id))
 		found := pattern.FindStringSubmatch(list)
 		if found == nil {
 			t.Fatalf("CLIENT LIST = %s", strings.TrimSpace(list))
 		}
 		bytes, _ := strconv.ParseInt(found[1], 10, 64)
-		if bytes > most {
-			most, same = bytes, 0
-		} else if most > 0 {
+		if bytes > largest {
+			largest, same = bytes, 0
+		} else if largest > 0 {
 			same++
 		}
 	}
-	if most <= 0 || most > int64(aheadMax+large+unsentCheck) {
-		t.Errorf("%d bytes were made for a client that reads nothing, want %d at most", most, aheadMax+large)
+	if largest <= 0 || largest > int64(windowBytesMax+large+outputCheckBytes) {
+		t.Errorf("%d bytes were made for a client that reads nothing, want %d at most", largest, windowBytesMax+large)
 	}
-	t.Logf("%d bytes", most)
+	t.Logf("%d bytes", largest)
 }
 
-// TestTimeoutSparesWhoWaits: only silence is punished, not a command that takes long, nor a client that takes a long reply slowly.
-func TestTimeoutSparesWhoWaits(t *testing.T) {
+// TestTimeoutSparesWaitingClients: only idle clients are closed, not one whose command takes long, nor one that reads a long reply slowly.
+func TestTimeoutSparesWaitingClients(t *testing.T) {
 	t.Parallel()
 	const large = 64 << 20
 	n := startNode(t, "--timeout", "3600")
@@ -292,23 +290,23 @@ func TestTimeoutSparesWhoWaits(t *testing.T) {
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
 	hourLater := func() {
 		for _, s := range n.clients.all() {
-			if loaded(s.info.name.Load(), "") == "late" {
+			if stringOr(s.info.name.Load(), "") == "late" {
 				s.info.lastUsed.Store(-int64(2 * time.Hour))
 			}
 		}
 		n.closeIdle()
-		c.Say("CLIENT LIST") // behind what that has posted to the loop
+		c.Run("CLIENT LIST") // runs after what that call has posted to the loop
 	}
 	w.Send("CLIENT", "SETNAME", "late")
 	w.Want("+ OK")
 	w.Send("DEBUG", "SLEEP", "0.2")
 	talk.Until(t, "it waits", func() bool {
-		return strings.Contains(c.Say("CLIENT LIST"), "name=late") && strings.Contains(c.Say("CLIENT LIST"), "cmd=debug")
+		return strings.Contains(c.Run("CLIENT LIST"), "name=late") && strings.Contains(c.Run("CLIENT LIST"), "cmd=debug")
 	})
 	hourLater()
 	w.Want("+ OK")
 	w.Send("GET", "big")
-	talk.Until(t, "it has a reply to take", func() bool { return strings.Contains(c.Say("CLIENT LIST"), "cmd=get") })
+	talk.Until(t, "it has a reply to take", func() bool { return strings.Contains(c.Run("CLIENT LIST"), "cmd=get") })
 	hourLater()
 	if r, err := w.Read(); err != nil || len(r.Text) != large {
 		t.Fatalf("%d bytes came, %v", len(r.Text), err)
@@ -319,7 +317,7 @@ func TestTimeoutSparesWhoWaits(t *testing.T) {
 	}
 }
 
-// TestWindowOfLongWrites: a session whose writes take long has few of them under way, since others' come behind them.
+// TestWindowOfLongWrites: a session with slow writes has few of them in flight, because other clients' writes queue after them.
 func TestWindowOfLongWrites(t *testing.T) {
 	for _, x := range []struct {
 		each time.Duration
@@ -327,8 +325,8 @@ func TestWindowOfLongWrites(t *testing.T) {
 	}{{time.Microsecond, pendingMax}, {2 * time.Millisecond, 25}, {time.Second, 1}} {
 		var w window
 		for range 20 {
-			w.holds(pendingMax, 1)
-			w.open(0, int64(x.each))
+			w.isFull(pendingMax, 1)
+			w.tryReopen(0, int64(x.each))
 		}
 		if w.size != x.want {
 			t.Errorf("writes of %s: %d at a time, want %d", x.each, w.size, x.want)
@@ -336,7 +334,7 @@ func TestWindowOfLongWrites(t *testing.T) {
 	}
 }
 
-// TestTimeoutSparesListeners: `timeout` closes clients that say nothing, but not those that are there to listen.
+// TestTimeoutSparesListeners: `timeout` closes idle clients, but not subscribers and monitors.
 func TestTimeoutSparesListeners(t *testing.T) {
 	n := startNode(t, "--timeout", "1000")
 	for _, line := range []string{"SUBSCRIBE news", "PSUBSCRIBE n*", "MONITOR", "CLIENT SETNAME silent"} {
@@ -350,7 +348,7 @@ func TestTimeoutSparesListeners(t *testing.T) {
 		s.info.lastUsed.Store(n.mono() - int64(time.Hour))
 	}
 	n.closeIdle()
-	list := n.dial(t).Say("CLIENT LIST")
+	list := n.dial(t).Run("CLIENT LIST")
 	for _, want := range []string{"cmd=subscribe", "cmd=psubscribe", "cmd=monitor"} {
 		if !strings.Contains(list, want) {
 			t.Errorf("after the time-out CLIENT LIST = %s, want %s in it", list, want)

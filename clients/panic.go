@@ -11,57 +11,53 @@ import (
 
 var errInternal = resp.Error("ERR internal")
 
-// guarded runs a session command. A bug in the command must not end the process and the connections of all clients. So if
-// the command panics, the client gets an error, and only its connection is closed, since the session's state may be broken.
-// There are two exceptions: a broken invariant of the store stops the node, and after an error of the disk the connection
-// stays open.
-func (s *Session) guarded(e *entry, args [][]byte) (v resp.Value) {
+// runRecovering runs a session command. A bug in the command must not terminate the process and the connections of all clients. So if the command panics, the client gets an error, and only its connection is closed, since the session's state may be corrupt. There are two exceptions: a broken invariant of the store stops the node, and after a disk error the connection stays open.
+func (s *Session) runRecovering(e *entry, args [][]byte) (v resp.Value) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			if v = s.svc.survive(e.name, reason); !fromDisk(reason) {
-				s.waiting = false
-				s.endBehindReplies()
+			if v = s.svc.panicReply(e.name, reason); !isDiskError(reason) {
+				s.suspended = false
+				s.closeAfterReplies()
 			}
 		}
 	}()
 	return e.run(s, args)
 }
 
-func (s *Session) endBehindReplies() {
+func (s *Session) closeAfterReplies() {
 	s.closing = true
-	s.loop.touch(s)
+	s.loop.markDirty(s)
 }
 
-// guardedElsewhere does the same as guarded for work that a session command does later, under the store's lock or on a
-// goroutine of the pool. If broken is true, the caller has to close the connection on the session's loop.
-func (s *Session) guardedElsewhere(run func() resp.Value) (v resp.Value, broken bool) {
+// callRecovering is runRecovering for work that a session command does later, under the store's lock or on the pool. If panicked is true, the caller must close the connection on the session's loop.
+func (s *Session) callRecovering(run func() resp.Value) (v resp.Value, panicked bool) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			v, broken = s.svc.survive(s.lastCommand(), reason), !fromDisk(reason)
+			v, panicked = s.svc.panicReply(s.lastCommand(), reason), !isDiskError(reason)
 		}
 	}()
 	return run(), false
 }
 
-// survive returns the reply to a command that panicked. If an invariant of the store is broken, it panics again.
-func (svc *Service) survive(name string, reason any) resp.Value {
+// panicReply returns the reply to a command that panicked. If an invariant of the store is broken, it panics again.
+func (svc *Service) panicReply(name string, reason any) resp.Value {
 	if disk, ok := reason.(*keyspace.DiskError); ok {
 		return command.ErrorReply(disk.Err)
 	}
-	if sm.Invariant(reason) {
+	if sm.IsInvariantPanic(reason) {
 		panic(reason)
 	}
-	svc.panicked(name, reason, debug.Stack())
+	svc.logPanic(name, reason, debug.Stack())
 	return errInternal
 }
 
-func fromDisk(reason any) bool {
+func isDiskError(reason any) bool {
 	_, ok := reason.(*keyspace.DiskError)
 	return ok
 }
 
-// panicked logs a command's panic as a bug to report.
-func (svc *Service) panicked(command string, reason any, stack []byte) {
+// logPanic logs a command's panic as a bug to report.
+func (svc *Service) logPanic(command string, reason any, stack []byte) {
 	svc.log.Error("a command panicked; please report this with its stack", "command", command, "reason", reason, "stack", string(stack))
 }
 

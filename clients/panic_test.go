@@ -11,24 +11,24 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// breaking are session commands with a bug each, in every place where they run.
-func breaking() map[string]run {
+// panickingCommands returns session commands that panic, one for each context in which they run.
+func panickingCommands() map[string]run {
 	boom := func() resp.Value { panic("boom") }
 	return map[string]run{
 		"BREAK":      func(*Session, [][]byte) resp.Value { return boom() },
-		"BREAKWAIT":  func(s *Session, _ [][]byte) resp.Value { s.wait(); return boom() },
-		"BREAKLATER": func(s *Session, _ [][]byte) resp.Value { return s.Later(boom) },
+		"BREAKWAIT":  func(s *Session, _ [][]byte) resp.Value { s.suspend(); return boom() },
+		"BREAKLATER": func(s *Session, _ [][]byte) resp.Value { return s.RunOnPool(boom) },
 		"BREAKREAD": func(s *Session, _ [][]byte) resp.Value {
 			s.Read(func(*keyspace.View) resp.Value { return boom() })
 			return resp.None
 		},
 		"BREAKDISK": func(s *Session, _ [][]byte) resp.Value {
-			return s.Later(func() resp.Value { panic(&keyspace.DiskError{Err: errors.New("the disk failed")}) })
+			return s.RunOnPool(func() resp.Value { panic(&keyspace.DiskError{Err: errors.New("the disk failed")}) })
 		},
 	}
 }
 
-// TestPanicInSessionCommand: a bug in a command of the session costs its connection, and nobody else's.
+// TestPanicInSessionCommand: a panic in a session command closes its connection, and no other.
 func TestPanicInSessionCommand(t *testing.T) {
 	var log talk.Log
 	n := startNodeLogging(t, &log, "--io-threads", "1")
@@ -37,7 +37,7 @@ func TestPanicInSessionCommand(t *testing.T) {
 	neighbour.Want("+ PONG")
 	done := make(chan struct{})
 	n.clients.all()[0].loop.post(func() { // the only one that looks commands up
-		for name, run := range breaking() {
+		for name, run := range panickingCommands() {
 			spec := &command.Spec{Name: name, Arity: command.Exactly(1)}
 			n.entries[name] = newEntry(spec, strings.ToLower(name), 1, &sessionCommand{Run: run})
 		}

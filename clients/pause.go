@@ -28,7 +28,7 @@ func (p *pauseState) stops(s *Session, e *entry) bool {
 	switch {
 	case s.svc.mono() >= p.until:
 		return false
-	case p.all, writes(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.ops, func(q queued) bool { return writes(q.entry) }):
+	case p.all, mayWrite(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.ops, func(q queuedCommand) bool { return mayWrite(q.entry) }):
 		if p.parked == nil {
 			p.parked = map[*Session]struct{}{}
 		}
@@ -38,26 +38,26 @@ func (p *pauseState) stops(s *Session, e *entry) bool {
 	return false
 }
 
-// writes reports whether a pause of writes stops a command. Scripts may still be loaded, and scripts that declare that they write nothing may run.
-func writes(e *entry) bool {
+// mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and scripts that declare that they write nothing may run.
+func mayWrite(e *entry) bool {
 	if e.Flags&(command.WriteFlag|command.MayReplicate) != 0 {
 		return true
 	}
-	return e.Write != nil && !e.quiet && (e.ACL&acl.Scripting == 0 || e.RunsScript())
+	return e.Write != nil && !e.declaresNoWrites && (e.ACL&acl.Scripting == 0 || e.RunsScript())
 }
 
-func (p *pauseState) holds(s *Session) bool {
+func (p *pauseState) isParked(s *Session) bool {
 	if !p.on.Load() {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, held := p.parked[s]
-	return held
+	_, parked := p.parked[s]
+	return parked
 }
 
-// waiting returns how many sessions are parked.
-func (p *pauseState) waiting() int {
+// parkedCount returns how many sessions are parked.
+func (p *pauseState) parkedCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.parked)
@@ -103,7 +103,7 @@ func (p *pauseState) end(now int64, force bool) (wake []*Session) {
 func (svc *Service) unpause(force bool) {
 	for _, s := range svc.pause.end(svc.mono(), force) {
 		s.loop.post(func() {
-			s.loop.touch(s)
+			s.loop.markDirty(s)
 			s.resume()
 		})
 	}

@@ -11,21 +11,20 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A message enters the log among the writes of its connection. On each node apply gives the messages of committed requests to the hub, in the order
-// of the log. The hub posts them to the loops that have subscribers, so apply never waits for a client. Each loop then finds its own sessions:
+// A message enters the log among the writes of its connection. On each node, apply passes the messages of committed requests to the hub in log order. The hub posts them to the loops that have subscribers, so apply never waits for a client. Each loop then finds its own sessions:
 //
-//	PUBLISH -> entry -> apply -> hub.tell -> loop.hear -> Session.out of every subscriber
+//	PUBLISH -> entry -> apply -> hub.publish -> loop.deliverMessages -> each subscriber's Session.out
 //
 // A subscriber that does not read is closed by client-output-buffer-limit, as in Redis.
 
-// hearing is one of the three ways to subscribe. Each has its own set of names.
-type hearing uint8
+// subKind is one of the three ways to subscribe. Each has its own set of names.
+type subKind uint8
 
 const (
-	byChannel hearing = iota // SUBSCRIBE
+	byChannel subKind = iota // SUBSCRIBE
 	byPattern                // PSUBSCRIBE
 	byShard                  // SSUBSCRIBE
-	hearings
+	subKinds
 )
 
 // hub knows the subscriptions of all sessions on this node. Sessions update it on their loops, and apply reads it.
@@ -33,12 +32,12 @@ type hub struct {
 	caches caches       // client-side caches, for CLIENT TRACKING
 	total  atomic.Int64 // number of subscriptions of all sessions
 
-	mu     sync.RWMutex             // innermost but for loop.mu, which post locks
-	counts [hearings]map[string]int // number of sessions that subscribe to each name
+	mu     sync.RWMutex             // innermost except for loop.mu, which post locks
+	counts [subKinds]map[string]int // number of sessions that subscribe to each name
 	loops  map[*loop]int            // number of subscriptions of each loop's sessions; loops without any are not in it
 }
 
-func (h *hub) add(l *loop, kind hearing, name string) {
+func (h *hub) add(l *loop, kind subKind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.counts[kind] == nil {
@@ -52,7 +51,7 @@ func (h *hub) add(l *loop, kind hearing, name string) {
 	h.total.Add(1)
 }
 
-func (h *hub) remove(l *loop, kind hearing, name string) {
+func (h *hub) remove(l *loop, kind subKind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.counts[kind][name]--; h.counts[kind][name] == 0 {
@@ -64,12 +63,12 @@ func (h *hub) remove(l *loop, kind hearing, name string) {
 	h.total.Add(-1)
 }
 
-// listening reports whether any session of this node has a subscription.
-func (h *hub) listening() bool { return h.total.Load() > 0 }
+// hasSubscribers reports whether any session of this node has a subscription.
+func (h *hub) hasSubscribers() bool { return h.total.Load() > 0 }
 
-// audience returns how many subscriptions of this node match a message to the channel.
-func (h *hub) audience(channel []byte, sharded bool) int64 {
-	if !h.listening() {
+// countReceivers returns how many subscriptions of this node match a message to the channel.
+func (h *hub) countReceivers(channel []byte, sharded bool) int64 {
+	if !h.hasSubscribers() {
 		return 0
 	}
 	h.mu.RLock()
@@ -79,21 +78,21 @@ func (h *hub) audience(channel []byte, sharded bool) int64 {
 	}
 	n := h.counts[byChannel][string(channel)]
 	for pattern, sessions := range h.counts[byPattern] {
-		if glob.MatchBriefly([]byte(pattern), channel) {
+		if glob.MatchBounded([]byte(pattern), channel) {
 			n += sessions
 		}
 	}
 	return int64(n)
 }
 
-// tell posts messages to the loops that have subscribers, if any subscription may match. It does not block. The list belongs to the hub from then on.
-func (h *hub) tell(list []keyspace.Message) {
-	if len(list) > 0 { // each read calls tell, mostly without messages; tellSome would move list to the heap
-		h.tellSome(list)
+// publish posts messages to the loops that have subscribers, if any subscription may match. It does not block. The list belongs to the hub from then on.
+func (h *hub) publish(list []keyspace.Message) {
+	if len(list) > 0 { // every read calls publish, mostly without messages; publishNonEmpty would move list to the heap
+		h.publishNonEmpty(list)
 	}
 }
 
-func (h *hub) tellSome(list []keyspace.Message) {
+func (h *hub) publishNonEmpty(list []keyspace.Message) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	list = slices.DeleteFunc(list, func(m keyspace.Message) bool {
@@ -106,14 +105,12 @@ func (h *hub) tellSome(list []keyspace.Message) {
 		return
 	}
 	for l := range h.loops {
-		l.post(func() { l.hear(list) })
+		l.post(func() { l.deliverMessages(list) })
 	}
 }
 
-// hangUp closes the connections of all subscribers of the node. It is called when a snapshot has replaced entries of the log: the node never sees the
-// messages in those entries, and the protocol has no other way to tell subscribers of the loss. A client that keeps data up to date by messages reads
-// the data anew when it connects again.
-func (h *hub) hangUp() {
+// disconnectAll closes the connections of all subscribers of the node. It is called when a snapshot has replaced log entries: the node never sees the messages in those entries, and the protocol has no other way to notify subscribers of the loss. A client that keeps data up to date through messages reads the data again when it reconnects.
+func (h *hub) disconnectAll() {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for l := range h.loops {
@@ -122,26 +119,26 @@ func (h *hub) hangUp() {
 }
 
 // count returns how many sessions subscribe to a name.
-func (h *hub) count(kind hearing, name []byte) int64 {
+func (h *hub) count(kind subKind, name []byte) int64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return int64(h.counts[kind][string(name)])
 }
 
 // len returns how many names have subscribers.
-func (h *hub) len(kind hearing) int {
+func (h *hub) len(kind subKind) int {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return len(h.counts[kind])
 }
 
 // names returns the names that have subscribers and match the pattern, sorted.
-func (h *hub) names(kind hearing, pattern []byte) []string {
+func (h *hub) names(kind subKind, pattern []byte) []string {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	var list []string
 	for name := range h.counts[kind] {
-		if glob.MatchBriefly(pattern, []byte(name)) {
+		if glob.MatchBounded(pattern, []byte(name)) {
 			list = append(list, name)
 		}
 	}
@@ -149,33 +146,33 @@ func (h *hub) names(kind hearing, pattern []byte) []string {
 	return list
 }
 
-// ears holds the subscribers among a loop's sessions. Only the loop's goroutine uses it.
-type ears struct {
-	groups [hearings]map[string]*group
-	made   int // number of groups made so far
+// subscribers holds the subscribers among a loop's sessions. Only the loop's goroutine uses it.
+type subscribers struct {
+	groups  [subKinds]map[string]*subscriberGroup
+	created int // number of groups made so far
 }
 
-// group is the set of sessions that subscribe to one name.
-type group struct {
+// subscriberGroup is the set of sessions that subscribe to one name.
+type subscriberGroup struct {
 	name     string
 	order    int // number of the group; a message goes to matching patterns in this order
 	sessions map[*Session]struct{}
 }
 
-func (e *ears) add(s *Session, kind hearing, name string) {
+func (e *subscribers) add(s *Session, kind subKind, name string) {
 	if e.groups[kind] == nil {
-		e.groups[kind] = map[string]*group{}
+		e.groups[kind] = map[string]*subscriberGroup{}
 	}
 	g := e.groups[kind][name]
 	if g == nil {
-		e.made++
-		g = &group{name: name, order: e.made, sessions: map[*Session]struct{}{}}
+		e.created++
+		g = &subscriberGroup{name: name, order: e.created, sessions: map[*Session]struct{}{}}
 		e.groups[kind][name] = g
 	}
 	g.sessions[s] = struct{}{}
 }
 
-func (e *ears) remove(s *Session, kind hearing, name string) {
+func (e *subscribers) remove(s *Session, kind subKind, name string) {
 	g := e.groups[kind][name]
 	if delete(g.sessions, s); len(g.sessions) == 0 {
 		delete(e.groups[kind], name)
@@ -183,21 +180,21 @@ func (e *ears) remove(s *Session, kind hearing, name string) {
 }
 
 // matching returns the groups whose pattern matches the channel, the oldest first.
-func (e *ears) matching(channel []byte) []*group {
-	var found []*group
+func (e *subscribers) matching(channel []byte) []*subscriberGroup {
+	var found []*subscriberGroup
 	for pattern, g := range e.groups[byPattern] {
-		if glob.MatchBriefly([]byte(pattern), channel) {
+		if glob.MatchBounded([]byte(pattern), channel) {
 			found = append(found, g)
 		}
 	}
-	slices.SortFunc(found, func(a, b *group) int { return cmp.Compare(a.order, b.order) })
+	slices.SortFunc(found, func(a, b *subscriberGroup) int { return cmp.Compare(a.order, b.order) })
 	return found
 }
 
 func (l *loop) closeSubscribers() {
 	var all []*Session
 	for _, s := range l.sessions {
-		if s.listens() {
+		if s.isSubscriber() {
 			all = append(all, s)
 		}
 	}
@@ -206,12 +203,11 @@ func (l *loop) closeSubscribers() {
 	}
 }
 
-// messageBytesMax is the number of bytes after which a loop sends the messages that it has made for its subscribers, before it makes more. Without this
-// limit, a batch with many messages for thousands of subscribers would fill the memory.
+// messageBytesMax is the number of bytes after which a loop sends the messages that it has encoded for its subscribers, before it encodes more. Without this limit, a batch with many messages for thousands of subscribers would exhaust the memory.
 const messageBytesMax = 1 << 20
 
-// hear sends messages to this loop's subscribers.
-func (l *loop) hear(list []keyspace.Message) {
+// deliverMessages sends messages to this loop's subscribers.
+func (l *loop) deliverMessages(list []keyspace.Message) {
 	for i := range list {
 		if l.messageBytes > messageBytesMax {
 			l.flush()
@@ -220,18 +216,18 @@ func (l *loop) hear(list []keyspace.Message) {
 		m := &list[i]
 		channel, payload := resp.Bulk(m.Channel), resp.Bulk(m.Payload)
 		if m.Sharded {
-			l.ears.groups[byShard][string(m.Channel)].tell(resp.Push(resp.BulkString("smessage"), channel, payload))
+			l.subscribers.groups[byShard][string(m.Channel)].send(resp.Push(resp.BulkString("smessage"), channel, payload))
 			continue
 		}
-		l.ears.groups[byChannel][string(m.Channel)].tell(resp.Push(resp.BulkString("message"), channel, payload))
-		for _, g := range l.ears.matching(m.Channel) {
-			g.tell(resp.Push(resp.BulkString("pmessage"), resp.BulkString(g.name), channel, payload))
+		l.subscribers.groups[byChannel][string(m.Channel)].send(resp.Push(resp.BulkString("message"), channel, payload))
+		for _, g := range l.subscribers.matching(m.Channel) {
+			g.send(resp.Push(resp.BulkString("pmessage"), resp.BulkString(g.name), channel, payload))
 		}
 	}
 }
 
-// tell sends a message to every session of the group. It encodes the message once for each protocol. g may be nil: then there are no subscribers.
-func (g *group) tell(message resp.Value) {
+// send sends a message to every session of the group. It encodes the message once for each protocol. g may be nil: then there are no subscribers.
+func (g *subscriberGroup) send(message resp.Value) {
 	if g == nil {
 		return
 	}
@@ -240,20 +236,20 @@ func (g *group) tell(message resp.Value) {
 		if encoded[s.proto] == nil {
 			encoded[s.proto] = message.Append(nil, s.proto)
 		}
-		s.tell(encoded[s.proto])
+		s.sendMessage(encoded[s.proto])
 	}
 }
 
-// tell sends one message, or a line of MONITOR. A session with too many unread bytes is closed, which removes it from every group.
-func (s *Session) tell(message []byte) {
+// sendMessage sends one message, or a line of MONITOR. A session with too many unread bytes is closed, which removes it from every group.
+func (s *Session) sendMessage(message []byte) {
 	s.loop.messageBytes += len(message)
-	if s.subs.behind {
-		s.subs.heard = append(s.subs.heard, message...)
+	if s.subs.deferMessages {
+		s.subs.deferred = append(s.subs.deferred, message...)
 	} else {
-		s.out = append(s.room(), message...)
-		s.loop.touch(s)
+		s.out = append(s.outBuffer(), message...)
+		s.loop.markDirty(s)
 	}
-	if len(s.out)+len(s.subs.heard) >= unsentCheck {
+	if len(s.out)+len(s.subs.deferred) >= outputCheckBytes {
 		s.checkOutput()
 	}
 }

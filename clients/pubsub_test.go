@@ -12,21 +12,20 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// A node that was brought up to date by a snapshot never sees the messages that went before, so its subscribers do not go on as if
-// nothing had happened.
+// A node that caught up through a snapshot never sees the earlier messages, so its subscribers are disconnected.
 func TestSnapshotHangsUpSubscribers(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
 	s.Send("SUBSCRIBE", "a")
-	s.Hears("* subscribe a 1")
-	n.hub.hangUp() // as Recover does, which only Raft may call while the machine is in use
+	s.Expect("* subscribe a 1")
+	n.hub.disconnectAll() // as Recover does, which only Raft may call while the machine is in use
 	if r, err := s.Read(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the subscriber reads %v, %v, want the end of its connection", r, err)
 	}
 	c.Want("PING", "PONG")
 }
 
-// TestSubscriber is what a subscriber gets, and may send, in both protocols.
+// TestSubscriber checks what a subscriber receives and may send, in both protocols.
 func TestSubscriber(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -35,39 +34,39 @@ func TestSubscriber(t *testing.T) {
 		s.Send("HELLO", hello)
 		s.Next()
 		s.Send("SUBSCRIBE", "a", "b", "a")
-		s.Hears(mark+" subscribe a 1", mark+" subscribe b 2", mark+" subscribe a 2")
+		s.Expect(mark+" subscribe a 1", mark+" subscribe b 2", mark+" subscribe a 2")
 		s.Send("PSUBSCRIBE", "?")
-		s.Hears(mark + " psubscribe ? 3")
+		s.Expect(mark + " psubscribe ? 3")
 		s.Send("SSUBSCRIBE", "a")
-		s.Hears(mark + " ssubscribe a 1")
+		s.Expect(mark + " ssubscribe a 1")
 		c.Want("PUBLISH a 1", "(integer) 2")
 		c.Want("PUBLISH x 2", "(integer) 1")
 		c.Want("PUBLISH long 3", "(integer) 0")
 		c.Want("SPUBLISH a 4", "(integer) 1")
-		s.Hears(mark+" message a 1", mark+" pmessage ? a 1", mark+" pmessage ? x 2", mark+" smessage a 4")
+		s.Expect(mark+" message a 1", mark+" pmessage ? a 1", mark+" pmessage ? x 2", mark+" smessage a 4")
 		c.Contains("CLIENT LIST TYPE pubsub", "flags=P", "sub=2 psub=1 ssub=1")
 		c.Contains("INFO stats", "pubsub_channels:2\r\npubsub_patterns:1\r\npubsubshard_channels:1\r\n")
 		s.Send("PING")
 		s.Send("GET", "a")
 		if mark == "*" {
-			s.Hears("* pong ", "- ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+			s.Expect("* pong ", "- ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 		} else {
-			s.Hears("+ PONG", "_ ")
+			s.Expect("+ PONG", "_ ")
 		}
 		s.Send("UNSUBSCRIBE")
-		s.Hears(mark+" unsubscribe a 2", mark+" unsubscribe b 1")
+		s.Expect(mark+" unsubscribe a 2", mark+" unsubscribe b 1")
 		s.Send("PUNSUBSCRIBE", "none", "?")
-		s.Hears(mark+" punsubscribe none 1", mark+" punsubscribe ? 0")
+		s.Expect(mark+" punsubscribe none 1", mark+" punsubscribe ? 0")
 		s.Send("RESET")
-		s.Hears("+ RESET")
+		s.Expect("+ RESET")
 		c.Want("SPUBLISH a 5", "(integer) 0")
-		if n.hub.listening() {
+		if n.hub.hasSubscribers() {
 			t.Error("the node still listens after the last one has stopped")
 		}
 	}
 }
 
-// TestSubscribeInTransaction: what is said behind the subscription comes behind EXEC's reply.
+// TestSubscribeInTransaction: a message published after the subscription arrives after EXEC's reply.
 func TestSubscribeInTransaction(t *testing.T) {
 	n := startNode(t)
 	for _, hello := range []string{"2", "3"} {
@@ -79,7 +78,7 @@ func TestSubscribeInTransaction(t *testing.T) {
 		s.Append("PUBLISH", "a", "1")
 		s.Append("EXEC")
 		s.Send("PING")
-		s.Hears("+ OK", "+ QUEUED", "+ QUEUED")
+		s.Expect("+ OK", "+ QUEUED", "+ QUEUED")
 		if r, err := s.Read(); err != nil || len(r.Elems) != 2 || len(r.Elems[0].Elems) != 3 {
 			t.Errorf("RESP%s: EXEC = %s, %v; want the subscription and the number of listeners", hello, r, err)
 		}
@@ -89,12 +88,12 @@ func TestSubscribeInTransaction(t *testing.T) {
 	}
 }
 
-// TestMessageBehindWrites has a subscriber read what was written before the message on the same connection.
-func TestMessageBehindWrites(t *testing.T) {
+// TestMessageAfterWrites has a subscriber read what was written before the message on the same connection.
+func TestMessageAfterWrites(t *testing.T) {
 	n := startNode(t)
 	s, r, w := n.wire(t), n.dial(t), n.wire(t)
 	s.Send("SUBSCRIBE", "news")
-	s.Hears("* subscribe news 1")
+	s.Expect("* subscribe news 1")
 	const rounds = 300
 	for i := range rounds {
 		w.Append("SET", "k", strconv.Itoa(i))
@@ -104,23 +103,23 @@ func TestMessageBehindWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range rounds {
-		s.Hears(fmt.Sprintf("* message news %d", i))
+		s.Expect(fmt.Sprintf("* message news %d", i))
 		if i%30 != 0 {
 			continue
 		}
-		if got, _ := strconv.Atoi(strings.Trim(r.Say("GET k"), `"`)); got < i {
+		if got, _ := strconv.Atoi(strings.Trim(r.Run("GET k"), `"`)); got < i {
 			t.Fatalf("GET k = %d behind message %d", got, i)
 		}
 	}
 	for range rounds {
-		w.Hears("+ OK", ": 1")
+		w.Expect("+ OK", ": 1")
 	}
 }
 
 // TestMessageTakesNoRevision: a message leaves nothing behind.
 func TestMessageTakesNoRevision(t *testing.T) {
 	c := startNode(t).dial(t)
-	before := c.Say("REVISION")
+	before := c.Run("REVISION")
 	c.Want("PUBLISH a b", "(integer) 0")
 	c.Want("MULTI", "OK")
 	c.Want("PUBLISH a b", "QUEUED")
@@ -134,13 +133,13 @@ func TestMessagesOfTransaction(t *testing.T) {
 	w.Send("HELLO", "3")
 	w.Next()
 	w.Send("SUBSCRIBE", "a")
-	w.Hears("> subscribe a 1")
+	w.Expect("> subscribe a 1")
 	w.Send("MULTI")
 	w.Send("PUBLISH", "a", "1")
 	w.Send("SSUBSCRIBE", "b")
 	w.Send("PUBLISH", "a", "2")
 	w.Send("EXEC")
-	w.Hears("+ OK", "+ QUEUED", "+ QUEUED", "+ QUEUED", "> message a 1", "> message a 2",
+	w.Expect("+ OK", "+ QUEUED", "+ QUEUED", "+ QUEUED", "> message a 1", "> message a 2",
 		"* 1 ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client 1")
 }
 
@@ -152,7 +151,7 @@ func TestManySubscribers(t *testing.T) {
 	for range subscribers {
 		s := n.wire(t)
 		s.Send("SUBSCRIBE", "all")
-		s.Hears("* subscribe all 1")
+		s.Expect("* subscribe all 1")
 		all = append(all, s)
 	}
 	w := n.wire(t)
@@ -164,7 +163,7 @@ func TestManySubscribers(t *testing.T) {
 	}
 	for _, s := range all {
 		for i := range messages {
-			s.Hears(fmt.Sprintf("* message all %d", i))
+			s.Expect(fmt.Sprintf("* message all %d", i))
 		}
 	}
 	for _, s := range all[1:] {
@@ -173,10 +172,10 @@ func TestManySubscribers(t *testing.T) {
 	c := n.dial(t)
 	talk.Until(t, "the connections that were closed to be forgotten", func() bool { return n.hub.count(byChannel, []byte("all")) == 1 })
 	c.Want("PUBLISH all last", "(integer) 1")
-	all[0].Hears("* message all last")
+	all[0].Expect("* message all last")
 }
 
-// TestSlowSubscriber: one that does not read is cut by the limits of its class, and only that one.
+// TestSlowSubscriber: a subscriber that does not read is closed by the limits of its class, and no other is.
 func TestSlowSubscriber(t *testing.T) {
 	t.Parallel()
 	for name, limit := range map[string]string{"hard": "pubsub 1mb 0 0", "soft": "pubsub 0 100kb 1"} {
@@ -184,13 +183,13 @@ func TestSlowSubscriber(t *testing.T) {
 			n := startNode(t, "--client-output-buffer-limit", limit)
 			slow, quick, c := n.wire(t), n.wire(t), n.dial(t)
 			slow.Send("SUBSCRIBE", "a")
-			slow.Hears("* subscribe a 1")
+			slow.Expect("* subscribe a 1")
 			quick.Send("SUBSCRIBE", "a")
-			quick.Hears("* subscribe a 1")
+			quick.Expect("* subscribe a 1")
 			message := strings.Repeat("x", 100<<10)
 			talk.Until(t, "the slow subscriber to be cut", func() bool {
-				c.Say("PUBLISH a " + message)
-				quick.Hears("* message a " + message)
+				c.Run("PUBLISH a " + message)
+				quick.Expect("* message a " + message)
 				return n.hub.count(byChannel, []byte("a")) == 1
 			})
 			c.Want("CLIENT KILL TYPE pubsub", "(integer) 1")
@@ -199,24 +198,24 @@ func TestSlowSubscriber(t *testing.T) {
 	}
 }
 
-// TestNotifications has the events of a pipeline, a transaction and a deadline told in order.
+// TestNotifications checks that the events of a pipeline, a transaction and an expiry arrive in order.
 func TestNotifications(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
 	c.Want("CONFIG SET notify-keyspace-events EAmn", "OK")
 	c.Want("CONFIG GET notify-keyspace-events", "1) \"notify-keyspace-events\"\n2) \"AEm\"")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
-	s.Hears("* psubscribe __keyevent@* 1")
+	s.Expect("* psubscribe __keyevent@* 1")
 	event := func(name, key string) string { return "* pmessage __keyevent@* __keyevent@0__:" + name + " " + key }
 	c.Want("SET a 1 EX 100", "OK")
-	s.Hears(event("new", "a"), event("set", "a"), event("expire", "a"))
+	s.Expect(event("new", "a"), event("set", "a"), event("expire", "a"))
 	c.Want("MULTI", "OK")
 	c.Want("APPEND a x", "QUEUED")
-	c.Want("INCR a", "QUEUED") // fails, and tells nothing
+	c.Want("INCR a", "QUEUED") // fails, and publishes nothing
 	c.Want("PUBLISH __keyevent@0__:mine x", "QUEUED")
 	c.Want("GET none", "QUEUED")
 	c.Want("EXEC", "1) (integer) 2\n2) (error) ERR value is not an integer or out of range\n3) (integer) 1\n4) (nil)")
-	s.Hears(event("append", "a"), event("mine", "x"), event("keymiss", "none"))
+	s.Expect(event("append", "a"), event("mine", "x"), event("keymiss", "none"))
 	c.Want("GET none", "(nil)")
 	c.Want("OBJECT ENCODING none", "(nil)")
 	c.Want("SORT none", "(empty array)")
@@ -226,16 +225,16 @@ func TestNotifications(t *testing.T) {
 	c.Want("ZRANGESTORE to none 0 1", "(integer) 0")
 	c.Want("KEYS none", "(empty array)")
 	for range 5 {
-		s.Hears(event("keymiss", "none"))
+		s.Expect(event("keymiss", "none"))
 	}
 	c.Want("PEXPIRE a 5", "(integer) 1")
-	s.Hears(event("keymiss", "none"), event("expire", "a"), event("expired", "a"))
-	c.Want("BITFIELD f OVERFLOW FAIL SET u8 0 999", "1) (nil)") // makes the string as long as it would have to be, and says no more
-	s.Hears(event("new", "f"))
+	s.Expect(event("keymiss", "none"), event("expire", "a"), event("expired", "a"))
+	c.Want("BITFIELD f OVERFLOW FAIL SET u8 0 999", "1) (nil)") // extends the string, and publishes nothing more
+	s.Expect(event("new", "f"))
 	c.Want("LEASE GRANT 60000 ID 5", "(integer) 5")
 	c.Want("SET b 1 LEASE 5", "OK")
 	c.Want("LEASE REVOKE 5", "(integer) 1")
-	s.Hears(event("new", "b"), event("set", "b"), event("expire", "b"), event("del", "b"))
+	s.Expect(event("new", "b"), event("set", "b"), event("expire", "b"), event("del", "b"))
 }
 
 // TestNotificationsOfRestore: a key that replaces another is a new one.
@@ -244,20 +243,20 @@ func TestNotificationsOfRestore(t *testing.T) {
 	c, s := n.dial(t), n.wire(t)
 	c.Want("CONFIG SET notify-keyspace-events EAn", "OK")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
-	s.Hears("* psubscribe __keyevent@* 1")
+	s.Expect("* psubscribe __keyevent@* 1")
 	for range 2 {
 		c.Want(`RESTORE a 0 "\x00\xc0\x05\x0a\x00\x63\x2f\x5f\x66\x83\x2f\xb3\x51" REPLACE`, "OK")
-		s.Hears("* pmessage __keyevent@* __keyevent@0__:new a", "* pmessage __keyevent@* __keyevent@0__:restore a")
+		s.Expect("* pmessage __keyevent@* __keyevent@0__:new a", "* pmessage __keyevent@* __keyevent@0__:restore a")
 	}
 }
 
-// TestNotificationsOfIncrEx: it tells what it did to the number and to its time to live, and nothing where it would leave its bounds.
+// TestNotificationsOfIncrEx: it publishes the changes to the number and to its TTL, and nothing if the result would be out of bounds.
 func TestNotificationsOfIncrEx(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
 	c.Want("CONFIG SET notify-keyspace-events EA", "OK")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
-	s.Hears("* psubscribe __keyevent@* 1")
+	s.Expect("* psubscribe __keyevent@* 1")
 	for _, step := range []struct{ line, events string }{
 		{"INCREX a EX 100", "incrby expire"},
 		{"INCREX a EX 100 ENX", "incrby"},
@@ -269,20 +268,20 @@ func TestNotificationsOfIncrEx(t *testing.T) {
 	} {
 		c.Contains(step.line, "1) ", "2) ")
 		for _, event := range strings.Fields(step.events) {
-			s.Hears("* pmessage __keyevent@* __keyevent@0__:" + event + " a")
+			s.Expect("* pmessage __keyevent@* __keyevent@0__:" + event + " a")
 		}
 	}
 	c.Want("SET end 1", "OK")
-	s.Hears("* pmessage __keyevent@* __keyevent@0__:set end")
+	s.Expect("* pmessage __keyevent@* __keyevent@0__:set end")
 }
 
-// TestNotificationsOfThePast: what is set with a time that has passed came to be, all the same.
-func TestNotificationsOfThePast(t *testing.T) {
+// TestNotificationsOfExpiredDeadline: a key that is set with a deadline that has passed still counts as created.
+func TestNotificationsOfExpiredDeadline(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
 	c.Want("CONFIG SET notify-keyspace-events EAn", "OK")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
-	s.Hears("* psubscribe __keyevent@* 1")
+	s.Expect("* psubscribe __keyevent@* 1")
 	for _, step := range []struct{ line, reply, events string }{
 		{"SET a 1 PXAT 1", "OK", "new set expire expired"},
 		{"MSETEX 1 a 1 EXAT 1", "(integer) 1", "new expire set expired"},
@@ -294,25 +293,25 @@ func TestNotificationsOfThePast(t *testing.T) {
 	} {
 		c.Want(step.line, step.reply)
 		for _, event := range strings.Fields(step.events) {
-			s.Hears("* pmessage __keyevent@* __keyevent@0__:" + event + " a")
+			s.Expect("* pmessage __keyevent@* __keyevent@0__:" + event + " a")
 		}
 	}
 }
 
-// TestNotificationClassesAreLogged: the classes are the cluster's, and change with the writes around them.
+// TestNotificationClassesAreLogged: the classes belong to the group, and change in order with the surrounding writes.
 func TestNotificationClassesAreLogged(t *testing.T) {
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
 	c.Want("CONFIG SET notify-keyspace-events KEA", "OK")
 	c.Want("CONFIG SET notify-keyspace-events En", "OK")
 	s.Send("PSUBSCRIBE", "*")
-	s.Hears("* psubscribe * 1")
+	s.Expect("* psubscribe * 1")
 	c.Want("SET a 1", "OK")
 	c.Want("CONFIG SET notify-keyspace-events g$", "OK") // neither K nor E
 	c.Want("SET b 1", "OK")
 	c.Want("CONFIG SET notify-keyspace-events K$", "OK")
 	c.Want("SET c 1", "OK")
-	s.Hears("* pmessage * __keyevent@0__:new a", "* pmessage * __keyspace@0__:c set")
+	s.Expect("* pmessage * __keyevent@0__:new a", "* pmessage * __keyspace@0__:c set")
 	n.machine.RLock()
 	got := n.machine.Space().Config()
 	n.machine.RUnlock()

@@ -13,121 +13,119 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// A read runs in one of three places. The first is the rule.
+// A read runs in one of three ways. The first is the normal one.
 //
-//   - On its loop, with the other reads of the turn: they share one ReadIndex and one hold of the store's lock. That is this file.
-//   - On the pool, if it needs the disk, walks far or has a long reply: reads_pool.go. Both places call readOp.answer.
-//   - In apply, if writes of its session are pending, whose effect it must see: Session.stageRead. A long one goes on to the pool.
+//   - On its loop, in a batch with the other reads of the iteration: they share one ReadIndex and one acquisition of the store's lock. That is this file.
+//   - On the pool, if it needs the disk, scans much data or has a long reply: reads_pool.go. Both of these call readOp.answer.
+//   - In apply, if its session has pending writes whose effects it must see: Session.stageRead. A long read then continues on the pool.
 
 // readOp is one read that waits for its view.
 type readOp struct {
-	s       *Session
-	entry   *entry
-	args    [][]byte
-	db      uint32
-	proto   resp.Protocol
-	mute    bool
-	quiet   bool   // CLIENT NO-TOUCH: no use of what is read
-	cache   *cache // remembers the keys; nil if the client does not keep the reply
-	past    bool   // AT: runs as of revision rev, and never on the loop
-	rev     uint64
-	late    sm.Place           // of a read that its batch has put off, which does not run on the loop either; else zero
-	kept    *keyspace.KeptKeys // instead of late: the keys as they were at its place
-	counted bool               // it is in the statistics already, with its transaction
-	raw     []byte             // if ready: the reply
-	given   int                // bytes of a long reply that went in front of its last piece
-	ready   bool               // there is nothing to read: the reply only keeps its place between others
-	owned   bool               // raw is a piece of a transaction's reply, and need not be copied
-	// then is called with the reply on the session's loop, and must copy the parts that it keeps. If it returns true, the client does not get the reply.
-	then func(resp.Value) (taken bool)
+	s              *Session
+	entry          *entry
+	args           [][]byte
+	db             uint32
+	proto          resp.Protocol
+	mute           bool
+	noTouch        bool   // CLIENT NO-TOUCH: access times are not updated
+	cache          *cache // tracks the keys; nil if the client does not cache the reply
+	atRevision     bool   // AT: runs as of revision rev, and never on the loop
+	rev            uint64
+	position       sm.Position          // log position of a read that apply deferred, which never runs on the loop; otherwise zero
+	pinned         *keyspace.PinnedKeys // instead of position: the keys as they were at that position
+	counted        bool                 // already in the statistics, with its transaction
+	raw            []byte               // if ready: the reply
+	precedingBytes int                  // bytes of a long reply that precede its last piece
+	ready          bool                 // nothing to read: the op only keeps a finished reply in order
+	owned          bool                 // raw is a piece of a transaction's reply, and need not be copied
+	// onReply is called with the reply on the session's loop, and must copy the parts that it keeps. If it returns true, the client does not get the reply.
+	onReply func(resp.Value) (taken bool)
 	// run is called instead of a command's handler, with the store's read lock held.
 	run func(view *keyspace.View) resp.Value
 }
 
-// readTurn holds the reads of one turn of the loop, which share a ReadIndex. Their arguments are copied, since the input buffer is reused before the answer
-// comes.
-type readTurn struct {
-	ops   []readOp
-	bytes []byte
-	argv  [][]byte
-	call  command.ReadCall
-	view  keyspace.View
-	watch stopwatch
-	ahead mvcc.Prefetcher
-	keys  [mvcc.PrefetchMax][]byte
+// readBatch holds the reads of one loop iteration, which share a ReadIndex. Their arguments are copied, because the input buffer is reused before the response arrives.
+type readBatch struct {
+	ops          []readOp
+	arena        []byte
+	argv         [][]byte
+	call         command.ReadCall
+	view         keyspace.View
+	stopwatch    stopwatch
+	prefetcher   mvcc.Prefetcher
+	prefetchKeys [mvcc.PrefetchMax][]byte
 
-	estimate int64 // of log time, for all of the turn
+	logTime int64 // estimated log time, for the whole batch
 }
 
-// arenaKeepMax is the largest arena a turn keeps for the next.
+// arenaKeepMax is the largest arena that is kept for the next batch.
 const arenaKeepMax = 1 << 20
 
-func (t *readTurn) reset() {
+func (t *readBatch) reset() {
 	clear(t.ops)
 	t.ops = t.ops[:0]
 	clear(t.argv)
 	t.argv = t.argv[:0]
-	t.watch.slow = 0
-	if t.bytes = t.bytes[:0]; cap(t.bytes) > arenaKeepMax {
-		t.bytes = nil
+	t.stopwatch.slowNanos = 0
+	if t.arena = t.arena[:0]; cap(t.arena) > arenaKeepMax {
+		t.arena = nil
 	}
 }
 
-// noState answers reads while the node ends or loads a snapshot.
-var noState = resp.Error("LOADING Redoubt is loading a snapshot or shutting down")
+// errNoState answers reads while the node shuts down or loads a snapshot.
+var errNoState = resp.Error("LOADING Redoubt is loading a snapshot or shutting down")
 
-// copyArgs copies a command into the turn's arena. When the arena grows, earlier arguments stay valid in the old one.
-func (t *readTurn) copyArgs(args [][]byte) [][]byte {
+// copyArgs copies a command into the batch's arena. When the arena grows, earlier arguments stay valid in the old one.
+func (t *readBatch) copyArgs(args [][]byte) [][]byte {
 	from := len(t.argv)
 	for _, a := range args {
-		start := len(t.bytes)
-		t.bytes = append(t.bytes, a...)
-		t.argv = append(t.argv, t.bytes[start:len(t.bytes):len(t.bytes)])
+		start := len(t.arena)
+		t.arena = append(t.arena, a...)
+		t.argv = append(t.argv, t.arena[start:len(t.arena):len(t.arena)])
 	}
 	return t.argv[from:len(t.argv):len(t.argv)]
 }
 
-// queueRead adds a read to the loop's turn, or to the turn of READONLY sessions. A session never has reads in both, since READONLY and READWRITE wait for
-// earlier replies.
-func (l *loop) queueRead(s *Session, op readOp) { l.turnOf(s).add(s, op) }
+// queueRead adds a read to the loop's linearizable batch, or to the batch of READONLY sessions. A session never has reads in both, because READONLY and READWRITE wait for earlier replies.
+func (l *loop) queueRead(s *Session, op readOp) { l.readBatchFor(s).add(s, op) }
 
 // queueLocal adds a read of this node's own state, which needs no ReadIndex.
-func (l *loop) queueLocal(s *Session, op readOp) { l.open(&l.local).add(s, op) }
+func (l *loop) queueLocal(s *Session, op readOp) { l.openReadBatch(&l.localReads).add(s, op) }
 
 // queueCommand is queueRead for a command of the client. An op is large, so it is written in place.
 func (s *Session) queueCommand(e *entry, args [][]byte) {
-	t := s.loop.turnOf(s)
+	t := s.loop.readBatchFor(s)
 	t.ops = slices.Grow(t.ops, 1)[:len(t.ops)+1] // zero, as reset has left it
-	s.describeRead(&t.ops[len(t.ops)-1], e, t.copyArgs(args))
+	s.initReadOp(&t.ops[len(t.ops)-1], e, t.copyArgs(args))
 	s.pendingReads++
 }
 
-// describeRead fills in a zero op for a command of the client.
-func (s *Session) describeRead(op *readOp, e *entry, args [][]byte) {
-	op.s, op.entry, op.args, op.db, op.proto, op.quiet, op.cache = s, e, args, s.db, s.proto, s.quietly(e), s.keeps()
-	op.mute = s.owner() == any(&s.mutedMe)
+// initReadOp fills in a zero op for a command of the client.
+func (s *Session) initReadOp(op *readOp, e *entry, args [][]byte) {
+	op.s, op.entry, op.args, op.db, op.proto, op.noTouch, op.cache = s, e, args, s.db, s.proto, s.skipsTouch(e), s.trackingCache()
+	op.mute = s.owner() == any(&s.mutedOwner)
 }
 
-func (l *loop) turnOf(s *Session) *readTurn {
-	if s.stale {
-		return l.open(&l.local)
+func (l *loop) readBatchFor(s *Session) *readBatch {
+	if s.staleReads {
+		return l.openReadBatch(&l.localReads)
 	}
-	return l.open(&l.turn)
+	return l.openReadBatch(&l.reads)
 }
 
-// open returns one of the loop's two turns, and begins it if it has no reads yet.
-func (l *loop) open(at **readTurn) *readTurn {
+// openReadBatch returns one of the loop's two read batches, and starts it if it has no reads yet.
+func (l *loop) openReadBatch(at **readBatch) *readBatch {
 	if *at == nil {
-		if n := len(l.free); n > 0 {
-			*at, l.free = l.free[n-1], l.free[:n-1]
+		if n := len(l.freeReadBatches); n > 0 {
+			*at, l.freeReadBatches = l.freeReadBatches[n-1], l.freeReadBatches[:n-1]
 		} else {
-			*at = &readTurn{}
+			*at = &readBatch{}
 		}
 	}
 	return *at
 }
 
-func (t *readTurn) add(s *Session, op readOp) {
+func (t *readBatch) add(s *Session, op readOp) {
 	op.s = s
 	if op.args != nil {
 		op.args = t.copyArgs(op.args)
@@ -136,135 +134,131 @@ func (t *readTurn) add(s *Session, op readOp) {
 	s.pendingReads++
 }
 
-// askPatience is far more than a ReadIndex normally takes. New reads wait no longer for an earlier question: then the next read, or the loop's next chore,
-// makes the loop ask again.
-const askPatience = 50 * time.Millisecond
+// readIndexWaitMax is far longer than a ReadIndex normally takes. New reads wait no longer than this for an earlier request: after that, the next read or the loop's next maintenance task triggers a new request.
+const readIndexWaitMax = 50 * time.Millisecond
 
-// mayAsk reports whether the loop may ask for the turn's reads. It asks one question at a time, and gathers new reads for the next one, since each question
-// costs every member of the group two messages.
-func (l *loop) mayAsk() bool {
-	if l.turn == nil {
+// mayStartReads reports whether the loop may request a ReadIndex for its collected reads. It has one request in flight at a time, and collects new reads for the next one, because each request costs every member of the group two messages.
+func (l *loop) mayStartReads() bool {
+	if l.reads == nil {
 		return false
 	}
-	return len(l.questions.list) == 0 || l.svc.replica.ReadsAtOnce() || l.svc.mono()-l.askedAt > int64(askPatience)
+	return len(l.readIndexes.list) == 0 || l.svc.replica.IsSingleNode() || l.svc.mono()-l.lastReadIndexAt > int64(readIndexWaitMax)
 }
 
-// endTurn asks the group whether this node may answer, once for all reads of the turn.
-func (l *loop) endTurn() {
-	t := l.turn
-	l.turn = nil
-	if l.svc.replica.ReadsAtOnce() {
-		l.questions.all(l.runTurn)
-		l.runTurn(t, nil)
+// startReads requests one ReadIndex for all collected reads, or runs them at once if none is needed.
+func (l *loop) startReads() {
+	t := l.reads
+	l.reads = nil
+	if l.svc.replica.IsSingleNode() {
+		l.readIndexes.runAll(l.runReadBatch)
+		l.runReadBatch(t, nil)
 		return
 	}
-	asked := l.questions.ask(t)
-	l.askedAt = l.svc.mono()
+	request := l.readIndexes.add(t)
+	l.lastReadIndexAt = l.svc.mono()
 	l.svc.replica.ReadIndex(func(err error) {
-		l.post(func() { l.questions.answered(asked, err, l.runTurn) })
+		l.post(func() { l.readIndexes.complete(request, err, l.runReadBatch) })
 	})
 }
 
-// endLocal answers READONLY reads from this node's own state, so it needs no quorum.
-func (l *loop) endLocal() {
-	t := l.local
-	l.local = nil
-	l.shortRests = shortRestsMax
-	l.runTurn(t, nil)
+// runLocalReads answers READONLY reads from this node's own state, so it needs no quorum.
+func (l *loop) runLocalReads() {
+	t := l.localReads
+	l.localReads = nil
+	l.eagerWaits = eagerWaitsMax
+	l.runReadBatch(t, nil)
 }
 
-// turnBytes is how many bytes of replies a turn makes before they are sent. They are still in the processor's cache then, and the store's lock is not held
-// for long.
-const turnBytes = 128 << 10
+// readFlushBytes is how many bytes of replies a batch builds before they are sent. At that size they are still in the CPU cache, and the store's lock is not held for long.
+const readFlushBytes = 128 << 10
 
-// A turn may have thousands of reads such as BITCOUNT, each short enough for an event loop. When they have taken long together, the pool
-// runs the others. Short reads do not count: to hand them over takes longer than they do.
+// A batch may have thousands of reads such as BITCOUNT, each short enough for an event loop. Once they have taken long in total, the pool runs the rest. Short reads do not count: passing them to the pool takes longer than running them.
 const (
 	slowRead     = int64(100 * time.Microsecond)
 	slowReadsMax = int64(20 * time.Millisecond)
 )
 
-// runTurn answers the turn's reads from the local view, many under one lock, encoding replies while it is held.
-func (l *loop) runTurn(t *readTurn, err error) {
+// runReadBatch answers the batch's reads from the local view. It runs many under one acquisition of the lock, and encodes the replies while the lock is held.
+func (l *loop) runReadBatch(t *readBatch, err error) {
 	if err != nil {
 		for i := range t.ops {
 			t.ops[i].s.readDone(&t.ops[i], commit.NoQuorum)
 		}
 	}
 	for done := 0; err == nil && done < len(t.ops); {
-		done += l.runSome(t, t.ops[done:])
+		done += l.runUnderLock(t, t.ops[done:])
 		if done < len(t.ops) {
 			l.flush()
 		}
 	}
 	t.reset()
-	l.free = append(l.free, t)
+	l.freeReadBatches = append(l.freeReadBatches, t)
 }
 
-// runSome answers the first of some reads under one lock, and returns how many.
-func (l *loop) runSome(t *readTurn, ops []readOp) int {
+// runUnderLock answers a prefix of ops under one acquisition of the lock, and returns its length.
+func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 	m := l.svc.machine
 	open := m.RLock()
 	defer m.RUnlock()
-	t.watch.since, t.estimate = l.svc.mono(), l.svc.clock.Estimate()
-	defer t.watch.lap(l.svc)
-	made := 0
+	t.stopwatch.since, t.logTime = l.svc.mono(), l.svc.clock.Estimate()
+	defer t.stopwatch.lap(l.svc)
+	replyBytes := 0
 	for i := range ops {
 		op := &ops[i]
 		if !open {
-			op.s.readDone(op, noState)
+			op.s.readDone(op, errNoState)
 			continue
 		}
 		if i%mvcc.PrefetchMax == 0 {
 			t.prefetch(m, ops[i:])
 		}
 		s, before := op.s, len(op.s.out)
-		if s.again != nil || s.full() || t.watch.slow > slowReadsMax || !s.runRead(t, op) {
-			s.again = append(s.again, detach(op))
-			s.goOnReading()
+		if s.deferredReads != nil || s.outputFull() || t.stopwatch.slowNanos > slowReadsMax || !s.runRead(t, op) {
+			s.deferredReads = append(s.deferredReads, detach(op))
+			s.resumeDeferredReads()
 		}
-		if made += len(s.out) - before; made >= turnBytes {
+		if replyBytes += len(s.out) - before; replyBytes >= readFlushBytes {
 			return i + 1
 		}
 	}
 	return len(ops)
 }
 
-// prefetch has the first keys of the next reads fetched into the processor's cache.
-func (t *readTurn) prefetch(m *sm.Machine, ops []readOp) {
+// prefetch loads the first keys of the next reads into the CPU cache.
+func (t *readBatch) prefetch(m *sm.Machine, ops []readOp) {
 	n := 0
-	for i := 0; i < len(ops) && n < len(t.keys); i++ {
+	for i := 0; i < len(ops) && n < len(t.prefetchKeys); i++ {
 		if op := &ops[i]; op.entry != nil && op.entry.Keys.First == 1 && len(op.args) > 1 && op.db == ops[0].db {
-			t.keys[n] = op.args[1]
+			t.prefetchKeys[n] = op.args[1]
 			n++
 		}
 	}
 	if n > 1 {
 		view := m.Space().Store.View()
-		view.Prefetch(&t.ahead, view.Keyspace(ops[0].db), t.keys[:n])
+		view.Prefetch(&t.prefetcher, view.Keyspace(ops[0].db), t.prefetchKeys[:n])
 	}
-	clear(t.keys[:n])
+	clear(t.prefetchKeys[:n])
 }
 
-// detach copies an op out of its turn's arena.
+// detach copies an op out of its batch's arena.
 func detach(op *readOp) readOp {
 	c := *op
 	if op.args != nil {
-		var own readTurn
+		var own readBatch
 		c.args = own.copyArgs(op.args)
 	}
 	return c
 }
 
-// runRead answers one read on the loop. It returns false if that takes more than a loop may do.
-func (s *Session) runRead(t *readTurn, op *readOp) bool {
+// runRead answers one read on the loop. It returns false if the read needs more than a loop may do.
+func (s *Session) runRead(t *readBatch, op *readOp) bool {
 	if op.ready || s.closed {
 		s.readDone(op, resp.Raw(op.raw))
 		return true
 	}
 	svc := s.svc
-	t.view = svc.machine.View(op.db, t.estimate, false)
-	v := op.answer(svc, &t.call, &t.view, &t.watch)
+	t.view = svc.machine.View(op.db, t.logTime, false)
+	v := op.answer(svc, &t.call, &t.view, &t.stopwatch)
 	if t.view.Need() != 0 {
 		return false
 	}
@@ -275,16 +269,16 @@ func (s *Session) runRead(t *readTurn, op *readOp) bool {
 // answer runs the read's handler. The caller ends the stopwatch's lap before the client gets the reply.
 func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, watch *stopwatch) (v resp.Value) {
 	watch.begin(svc, op.entry)
-	view.Seed, view.Discreet = rand.Uint64(), op.quiet || op.run != nil
+	view.Seed, view.NoTouch = rand.Uint64(), op.noTouch || op.run != nil
 	if op.run != nil {
-		v, broken := op.s.guardedElsewhere(func() resp.Value { return op.run(view) })
-		if broken {
-			op.s.loop.post(op.s.endBehindReplies) // runs behind the reply, whose read is still pending
+		v, panicked := op.s.callRecovering(func() resp.Value { return op.run(view) })
+		if panicked {
+			op.s.loop.post(op.s.closeAfterReplies) // closes after the reply, because the read is still pending
 		}
 		return v
 	}
 	call.Reset(op.args, view, op.proto)
-	view.TellMisses(svc.hub.listening(), false)
+	view.NotifyMisses(svc.hub.hasSubscribers(), false)
 	spec := op.entry.Spec
 	switch {
 	case op.cache == nil:
@@ -303,7 +297,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 		return v
 	}
 	watch.add(svc, op, v)
-	svc.hub.tell(view.Misses())
+	svc.hub.publish(view.Misses())
 	return v
 }
 
@@ -313,32 +307,32 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 	if s.closed {
 		return
 	}
-	if op.then != nil && op.then(v) {
+	if op.onReply != nil && op.onReply(v) {
 		return
 	}
 	if !op.mute {
 		if v.IsError() {
 			s.svc.stats.ErrorReply(v.Text())
-			if s.overflows(v.Text()) {
+			if s.closeOnOverflow(v.Text()) {
 				return
 			}
 		}
 		before := len(s.out)
 		if op.owned {
-			s.unsent.pieces -= len(op.raw)
+			s.output.pieceBytes -= len(op.raw)
 		}
 		if op.owned && before == 0 {
 			s.out = op.raw
 		} else {
-			s.out = v.Append(s.room(), s.protoOf(op))
+			s.out = v.Append(s.outBuffer(), s.protoOf(op))
 		}
 		size := len(s.out) - before
-		if s.svc.weighs(&s.svc.largeReplies, op.given+size) {
-			s.noteSize(&s.svc.largeReplies, op.entry, op.args, op.given+size)
+		if s.svc.wantsSample(&s.svc.largeReplies, op.precedingBytes+size) {
+			s.noteSize(&s.svc.largeReplies, op.entry, op.args, op.precedingBytes+size)
 		}
-		s.replied(size)
+		s.recordReply(size)
 	}
-	s.loop.touch(s)
+	s.loop.markDirty(s)
 }
 
 func (s *Session) protoOf(op *readOp) resp.Protocol {
@@ -350,17 +344,17 @@ func (s *Session) protoOf(op *readOp) resp.Protocol {
 
 // Read answers a session command with the result of run, which is a linearizable read. run is called with the store's read lock held.
 func (s *Session) Read(run func(view *keyspace.View) resp.Value) {
-	s.loop.queueRead(s, s.ownRead(readOp{run: run, db: s.db}))
+	s.loop.queueRead(s, s.sessionRead(readOp{run: run, db: s.db}))
 }
 
-// ownRead prepares op as the read of a session command. Inside a transaction the result takes the command's place in the transaction's reply.
-func (s *Session) ownRead(op readOp) readOp {
+// sessionRead prepares op as the read of a session command. Inside a transaction, the result becomes the command's element of the transaction's reply.
+func (s *Session) sessionRead(op readOp) readOp {
 	if s.exec == nil {
-		op.mute = s.owner() == any(&s.mutedMe)
+		op.mute = s.owner() == any(&s.mutedOwner)
 		return op
 	}
-	s.wait()
-	op.then = func(v resp.Value) bool {
+	s.suspend()
+	op.onReply = func(v resp.Value) bool {
 		s.answer(resp.Raw(v.Append(nil, s.proto))) // on the loop, later: the transaction's next command may take the lock that is held here
 		return true
 	}

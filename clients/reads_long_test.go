@@ -50,7 +50,7 @@ func dialPlain(t *testing.T, node *testNode) *wire.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Deadline(time.Now().Add(talk.WholeTest))
+	c.Deadline(time.Now().Add(talk.ConnTimeout))
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -59,8 +59,8 @@ func sameReply(a, b wire.Reply) bool {
 	return a.Kind == b.Kind && a.Nil == b.Nil && a.Int == b.Int && a.Text == b.Text && slices.EqualFunc(a.Elems, b.Elems, sameReply)
 }
 
-// A long read sees the writes in front of it and none behind it, in a pipeline and in a transaction, though it runs after all of them.
-func TestLongReadsKeepTheirPlace(t *testing.T) {
+// A long read sees the writes before it and none after it, in a pipeline and in a transaction, although it runs after all of them.
+func TestLongReadsKeepTheirPosition(t *testing.T) {
 	reads := []string{
 		"LRANGE list 0 -1", "LRANGE wide 0 -1", "LPOS list m9", "SUNION set none", "GET small", "SSCAN set 0 COUNT 9999", "HGETALL hash", "DUMP hash",
 		"ZUNION 2 zset set WITHSCORES", "GET bits", "MGET small bits none list", "GETRANGE bits 1 -1", "BITCOUNT bits", "BITPOS bits 1 1", "DIGEST bits",
@@ -103,16 +103,16 @@ func TestLongReadsOfClientThatLeaves(t *testing.T) {
 		if err := c.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		talk.Until(t, "reads wait with their keys", func() bool { return node.machine.Space().KeptReads() > 0 })
+		talk.Until(t, "reads wait with their keys", func() bool { return node.machine.Space().PinnedReads() > 0 })
 		c.Close()
-		talk.Until(t, "the keys are released", func() bool { return node.machine.Space().KeptReads() == 0 })
+		talk.Until(t, "the keys are released", func() bool { return node.machine.Space().PinnedReads() == 0 })
 	}
 }
 
 // A read of very many keys sees one state, though writes go on between its steps.
 func TestManyKeysAreReadAtOnce(t *testing.T) {
 	node := startNode(t)
-	reader, writer, keys := dialPlain(t, node), dialPlain(t, node), strings.Repeat(" n", 3*argsQuickMax)
+	reader, writer, keys := dialPlain(t, node), dialPlain(t, node), strings.Repeat(" n", 3*shortReadArgsMax)
 	pipelined(t, writer, []string{"SET n 0"})
 	var done atomic.Bool
 	var writes sync.WaitGroup
@@ -125,7 +125,7 @@ func TestManyKeysAreReadAtOnce(t *testing.T) {
 	})
 	for range 5 {
 		r := pipelined(t, reader, []string{"MGET" + keys, "EXISTS none" + keys})
-		if n, states := len(r[0].Elems), len(slices.CompactFunc(r[0].Elems, sameReply)); n != 3*argsQuickMax || states != 1 || r[1].Int != int64(n) {
+		if n, states := len(r[0].Elems), len(slices.CompactFunc(r[0].Elems, sameReply)); n != 3*shortReadArgsMax || states != 1 || r[1].Int != int64(n) {
 			t.Fatalf("MGET has %d values of %d states, and EXISTS counts %d", n, states, r[1].Int)
 		}
 	}

@@ -8,7 +8,7 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 	switch {
 	case last == 0 || s.closed:
 		s.readDone(op, resp.Raw(reply[0]))
-	case op.then != nil || op.mute:
+	case op.onReply != nil || op.mute:
 		parts := make([]resp.Value, len(reply))
 		for i, piece := range reply {
 			parts[i] = resp.Raw(piece)
@@ -16,31 +16,31 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 		s.readDone(op, resp.Joined(parts...))
 	default:
 		for _, piece := range reply[:last] {
-			op.given += len(piece)
+			op.precedingBytes += len(piece)
 		}
-		s.readDone(op, resp.Raw(s.takeLong(reply)))
+		s.readDone(op, resp.Raw(s.queueLongReply(reply)))
 	}
 }
 
-// takeLong puts the pieces of a reply behind the session's output, and returns the last one for the caller to append. It may close the session.
-func (s *Session) takeLong(reply [][]byte) (last []byte) {
-	s.long.Give(s.out)
+// queueLongReply appends the pieces of a reply to the session's output, except the last one, which it returns for the caller to append. It may close the session.
+func (s *Session) queueLongReply(reply [][]byte) (last []byte) {
+	s.longReplies.Give(s.out)
 	s.out = nil
 	for _, piece := range reply[:len(reply)-1] {
-		s.long.Give(piece)
+		s.longReplies.Give(piece)
 	}
-	s.window.replied(s.long.Len())
+	s.window.recordReply(s.longReplies.Len())
 	s.checkOutput()
-	s.measure()
+	s.reportMemory()
 	return reply[len(reply)-1]
 }
 
 // sendLong hands n bytes of long replies to the transport.
 func (s *Session) sendLong(n int) {
 	for n > 0 {
-		piece := s.long.Take(n)
+		piece := s.longReplies.Take(n)
 		n -= len(piece)
-		s.left += int64(len(piece))
+		s.bytesWritten += int64(len(piece))
 		s.svc.stats.OutputBytes.Add(int64(len(piece)))
 		s.conn.Give(piece)
 	}

@@ -12,26 +12,27 @@ import (
 
 // This file runs the reads that would take too long on a loop: see reads.go. The methods of Session run on its loop, and those of Service on the pool.
 
-// argsQuickMax is how many arguments a read on a loop or in apply may have.
-const argsQuickMax = 4096
+// shortReadArgsMax is how many arguments a read on a loop or in apply may have.
+const shortReadArgsMax = 4096
 
 // isLong reports whether a read goes straight to the pool.
 func (e *entry) isLong(args [][]byte) bool {
-	return e.Flags&command.Long != 0 || len(args) > argsQuickMax
+	return e.Flags&command.LongRead != 0 || len(args) > shortReadArgsMax
 }
 
-// mayRide reports whether a read may run in apply, behind writes of its session. SCAN and SORT may turn out long, and apply could not
-// put them off, since they do not name their keys.
-func (e *entry) mayRide() bool { return e.name != "scan" && e.name != "sort" && e.name != "sort_ro" }
+// mayRunInline reports whether a read may run in apply, after the writes of its session. SCAN and SORT may turn out to be long, and apply could not defer them, because they do not name their keys.
+func (e *entry) mayRunInline() bool {
+	return e.name != "scan" && e.name != "sort" && e.name != "sort_ro"
+}
 
-// readLong runs a walk over many keys on the pool, after a ReadIndex of its own. The session waits for it.
+// readLong runs a scan of many keys on the pool, after its own ReadIndex. The session waits for it.
 func (s *Session) readLong(op readOp) {
 	op.args = argv.Clone(op.args)
-	s.readKept(op)
+	s.readLongNoCopy(op)
 }
 
-// readKept is readLong for arguments that stay as they are.
-func (s *Session) readKept(op readOp) {
+// readLongNoCopy is readLong for arguments that will not be overwritten.
+func (s *Session) readLongNoCopy(op readOp) {
 	op.s = s
 	s.pendingReads++
 	s.parked = true
@@ -41,70 +42,69 @@ func (s *Session) readKept(op readOp) {
 				s.readDone(&op, commit.NoQuorum)
 				return
 			}
-			s.again = append(s.again, op)
-			s.goOnReading()
+			s.deferredReads = append(s.deferredReads, op)
+			s.resumeDeferredReads()
 		})
 	}
-	if s.stale {
+	if s.staleReads {
 		begin(nil)
 		return
 	}
 	s.svc.replica.ReadIndex(begin)
 }
 
-// readOffLoop has the pool run the reads that the loop could not answer: values on disk, keys that only a tick can judge, walks over many keys. Their
-// order is kept: all later reads of the session take the same way until these are done.
-func (s *Session) readOffLoop() {
-	s.catching = true
-	op, more := s.again[0], make(chan bool, 1)
+// runDeferredReads runs on the pool the reads that the loop could not answer: values on disk, keys whose expiry needs a tick of log time, and scans of many keys. To preserve their order, all later reads of the session take the same path until these are done.
+func (s *Session) runDeferredReads() {
+	s.deferredRunning = true
+	op, more := s.deferredReads[0], make(chan bool, 1)
 	s.svc.pool.Run(func() {
-		for goOn := true; goOn; goOn = <-more {
-			reply := s.svc.answerSlowly(&op)
-			s.loop.post(func() { more <- s.readOffLoopDone(&op, reply) })
+		for proceed := true; proceed; proceed = <-more {
+			reply := s.svc.answerOnPool(&op)
+			s.loop.post(func() { more <- s.deferredReadDone(&op, reply) })
 		}
 	})
 }
 
-// readOffLoopDone takes the reply to op, the first of the reads that were put off. It replaces op by the next one, or returns false if none shall follow now.
-func (s *Session) readOffLoopDone(op *readOp, reply [][]byte) bool {
-	s.nextAgain()
+// deferredReadDone takes the reply to op, the first deferred read. It replaces op with the next one, or returns false if none should run now.
+func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
+	s.popDeferredRead()
 	s.readDoneInPieces(op, reply)
-	for len(s.again) > 0 && s.again[0].ready && len(s.out) < turnBytes && !s.closed && !s.full() {
-		*op = s.nextAgain()
+	for len(s.deferredReads) > 0 && s.deferredReads[0].ready && len(s.out) < readFlushBytes && !s.closed && !s.outputFull() {
+		*op = s.popDeferredRead()
 		s.readDone(op, resp.Raw(op.raw))
 	}
 	if s.closed {
 		return false
 	}
-	if len(s.again) > 0 && !s.full() {
-		*op = s.again[0]
+	if len(s.deferredReads) > 0 && !s.outputFull() {
+		*op = s.deferredReads[0]
 		return true
 	}
-	if len(s.again) == 0 {
-		s.again = nil
+	if len(s.deferredReads) == 0 {
+		s.deferredReads = nil
 	}
-	s.catching = false
-	s.loop.touch(s)
+	s.deferredRunning = false
+	s.loop.markDirty(s)
 	return false
 }
 
-func (s *Session) nextAgain() readOp {
-	op := s.again[0]
-	s.again[0] = readOp{} // a large reply does not stay for those behind it
-	s.again = s.again[1:]
+func (s *Session) popDeferredRead() readOp {
+	op := s.deferredReads[0]
+	s.deferredReads[0] = readOp{} // so that a large reply is not retained by the slice
+	s.deferredReads = s.deferredReads[1:]
 	return op
 }
 
-// answerSlowly returns the encoded reply to a read, in pieces. It may read the disk.
-func (svc *Service) answerSlowly(op *readOp) [][]byte {
+// answerOnPool returns the encoded reply to a read, in pieces. It may read the disk.
+func (svc *Service) answerOnPool(op *readOp) [][]byte {
 	if op.ready {
 		return [][]byte{op.raw}
 	}
 	var reply [][]byte
-	if e := op.entry; e != nil && e.Group == "scripting" && e.Keys.Counted > 0 {
-		reply = svc.readByScript(op)
+	if e := op.entry; e != nil && e.Group == "scripting" && e.Keys.NumKeysAt > 0 {
+		reply = svc.runReadOnlyScript(op)
 	} else {
-		reply = svc.readSlowly(op, op.s.protoOf(op), nil)
+		reply = svc.readOnPool(op, op.s.protoOf(op), nil)
 	}
 	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.mute {
 		svc.stats.ErrorReply(first[1:])
@@ -112,33 +112,33 @@ func (svc *Service) answerSlowly(op *readOp) [][]byte {
 	return reply
 }
 
-// readSlowly runs a read. timed is nil unless that is a script.
-func (svc *Service) readSlowly(op *readOp, p resp.Protocol, timed *command.TimedScript) [][]byte {
+// readOnPool runs a read. timed is nil unless the read is a script.
+func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.TimedScript) [][]byte {
 	call := command.ReadCall{Timed: timed}
-	if op.past || op.kept != nil || op.late != (sm.Place{}) {
-		return svc.readPast(op, &call, p)
+	if op.atRevision || op.pinned != nil || op.position != (sm.Position{}) {
+		return svc.readHistorical(op, &call, p)
 	}
 	for {
 		if !svc.machine.RLock() {
 			svc.machine.RUnlock()
-			return noState.Pieces(p)
+			return errNoState.Pieces(p)
 		}
 		fetched := svc.fetch(op)
 		view := svc.machine.View(op.db, svc.clock.Estimate(), true)
 		view.Reuse(fetched)
-		view.Pauses = true
-		v := op.answerAlone(svc, &call, &view)
+		view.MayPause = true
+		v := op.answerUnbatched(svc, &call, &view)
 		need := view.Need()
-		if op.s.stale && !svc.replica.Leader().Known { // nobody moves log time: what is due by this node's estimate is gone
+		if op.s.staleReads && !svc.replica.Leader().Known { // log time does not advance without a leader: keys that are due by this node's estimate count as expired
 			need &^= keyspace.NeedTick
 		}
 		var reply [][]byte
 		if need&keyspace.NeedTick == 0 {
-			view.Apart(func() { reply = v.Pieces(p) })
+			view.UnlockedIfPinned(func() { reply = v.Pieces(p) })
 		}
 		view.Release()
 		svc.machine.RUnlock()
-		svc.machine.Warm(view.Loaded())
+		svc.machine.MakeResident(view.Loaded())
 		if need&keyspace.NeedTick == 0 {
 			return reply
 		}
@@ -148,8 +148,8 @@ func (svc *Service) readSlowly(op *readOp, p resp.Protocol, timed *command.Timed
 	}
 }
 
-// answerAlone is answer for a read that has no turn.
-func (op *readOp) answerAlone(svc *Service, call *command.ReadCall, view *keyspace.View) resp.Value {
+// answerUnbatched is answer for a read that is not part of a batch.
+func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *keyspace.View) resp.Value {
 	watch := stopwatch{since: svc.mono()}
 	v := op.answer(svc, call, view, &watch)
 	watch.lap(svc)
@@ -159,39 +159,39 @@ func (op *readOp) answerAlone(svc *Service, call *command.ReadCall, view *keyspa
 // fetch reads the long strings of a read from disk before it runs, since the read itself would hold the lock for that.
 func (svc *Service) fetch(op *readOp) []mvcc.Loaded {
 	e := op.entry
-	if e == nil || len(op.args) > argsQuickMax || e.name == "strlen" || e.Group != "string" && e.Group != "bitmap" && e.name != "dump" {
+	if e == nil || len(op.args) > shortReadArgsMax || e.name == "strlen" || e.Group != "string" && e.Group != "bitmap" && e.name != "dump" {
 		return nil
 	}
 	return svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), svc.replyMax())
 }
 
-// readPast runs a read as of its revision, or its place in the log.
-func (svc *Service) readPast(op *readOp, call *command.ReadCall, p resp.Protocol) [][]byte {
+// readHistorical runs a read as of its revision, or of its position in the log.
+func (svc *Service) readHistorical(op *readOp, call *command.ReadCall, p resp.Protocol) [][]byte {
 	open := svc.machine.RLock()
 	defer svc.machine.RUnlock()
 	if !open {
-		return noState.Pieces(p)
+		return errNoState.Pieces(p)
 	}
 	var view keyspace.View
 	var err error
 	switch {
-	case op.kept != nil:
-		if view, open = svc.machine.Space().Resume(op.kept); !open {
-			return noState.Pieces(p)
+	case op.pinned != nil:
+		if view, open = svc.machine.Space().Resume(op.pinned); !open {
+			return errNoState.Pieces(p)
 		}
-	case op.past:
+	case op.atRevision:
 		view, err = svc.machine.At(op.db, op.rev)
-		view.CountFrom(svc.clock.Estimate())
-		view.Pauses = true
+		view.SetTTLBase(svc.clock.Estimate())
+		view.MayPause = true
 	default:
-		view, err = svc.machine.Behind(op.db, op.late) // without pauses, in which compaction might pass it
+		view, err = svc.machine.AtPosition(op.db, op.position) // without pauses, during which compaction might pass that position
 	}
 	if err != nil {
 		return command.ErrorReply(err).Pieces(p)
 	}
-	v := op.answerAlone(svc, call, &view)
+	v := op.answerUnbatched(svc, call, &view)
 	var reply [][]byte
-	view.Apart(func() { reply = v.Pieces(p) })
+	view.UnlockedIfPinned(func() { reply = v.Pieces(p) })
 	view.Release()
 	return reply
 }

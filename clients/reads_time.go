@@ -8,18 +8,17 @@ import (
 // lapMax is how many reads may share one reading of the clock.
 const lapMax = 16
 
-// stopwatch times reads, and counts them in the statistics. To read the clock and to raise the counters takes a tenth as long as a GET. So successive
-// reads of one fast command form a lap, and each gets an equal share of its time. Any other read is a lap by itself.
+// stopwatch times reads, and adds them to the statistics. Reading the clock and incrementing the counters takes a tenth as long as a GET. So consecutive reads of one fast command form a lap, and each gets an equal share of its time. Any other read is a lap by itself.
 type stopwatch struct {
-	since int64 // monotonic nanoseconds: the end of the previous lap
-	slow  int64 // nanoseconds of all laps that took slowRead or more for each read
+	since     int64 // monotonic nanoseconds: the end of the previous lap
+	slowNanos int64 // total of all laps that took slowRead or more per read
 
-	entry *entry // of the reads in the present lap
+	entry *entry // the command of the reads in the current lap
 	n     int
 	ops   [lapMax]*readOp
 }
 
-// begin is called before a read. e is nil if the read is no command.
+// begin is called before a read. e is nil if the read is not a command.
 func (w *stopwatch) begin(svc *Service, e *entry) {
 	if e != w.entry {
 		w.lap(svc)
@@ -27,7 +26,7 @@ func (w *stopwatch) begin(svc *Service, e *entry) {
 	}
 }
 
-// add is called behind a read, with its reply.
+// add is called after a read, with its reply.
 func (w *stopwatch) add(svc *Service, op *readOp, v resp.Value) {
 	if v.IsError() {
 		op.entry.stats.Failed.Add(1)
@@ -41,13 +40,13 @@ func (w *stopwatch) add(svc *Service, op *readOp, v resp.Value) {
 	}
 }
 
-// skip is called behind a read that is counted elsewhere, such as one that has to run again on the pool.
+// skip is called after a read that is counted elsewhere, such as one that has to run again on the pool.
 func (w *stopwatch) skip(svc *Service) {
 	if w.n > 0 {
 		w.lap(svc)
 		return
 	}
-	w.read(svc, 1)
+	w.readClock(svc, 1)
 }
 
 // lap counts the reads since the previous lap, and returns the nanoseconds of each.
@@ -56,9 +55,9 @@ func (w *stopwatch) lap(svc *Service) (nanos int64) {
 		return 0
 	}
 	ops := w.ops[:w.n]
-	nanos, w.n = w.read(svc, int64(len(ops))), 0
-	svc.count(w.entry, nanos, int64(len(ops)))
-	if svc.weighs(&svc.stats.Slow, int(nanos)) {
+	nanos, w.n = w.readClock(svc, int64(len(ops))), 0
+	svc.countRuns(w.entry, nanos, int64(len(ops)))
+	if svc.wantsSample(&svc.stats.Slow, int(nanos)) {
 		for _, op := range ops {
 			op.s.noteTime(op.entry, op.args, nanos)
 		}
@@ -67,11 +66,11 @@ func (w *stopwatch) lap(svc *Service) (nanos int64) {
 	return nanos
 }
 
-// read reads the clock behind so many reads, and returns the nanoseconds of each.
-func (w *stopwatch) read(svc *Service, reads int64) (nanos int64) {
+// readClock reads the clock after the given number of reads, and returns the nanoseconds per read.
+func (w *stopwatch) readClock(svc *Service, reads int64) (nanos int64) {
 	now := svc.mono()
 	if nanos = (now - w.since) / reads; nanos >= slowRead {
-		w.slow += now - w.since
+		w.slowNanos += now - w.since
 	}
 	w.since = now
 	return nanos

@@ -33,9 +33,9 @@ func (svc *Service) rename() error {
 			return r.Error("Target command name already exists")
 		}
 		svc.entries[to] = e
-		e.original = []byte(from)
+		e.originalName = []byte(from)
 		for _, sub := range e.sub {
-			sub.original = e.original
+			sub.originalName = e.originalName
 		}
 	}
 	return nil

@@ -10,17 +10,17 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file passes the replies of a decided batch to their sessions. All but Service.deliver runs on the loop of the session.
+// This file passes the replies of a completed batch to their sessions. Everything except Service.deliver runs on the session's loop.
 
-// delivery is a decided batch on its way to the loops whose sessions wait for it.
+// delivery is a completed batch on its way to the loops whose sessions wait for it.
 type delivery struct {
-	local *sm.Local
-	err   resp.Value // none when applied
-	loops atomic.Int32
+	local        *sm.Local
+	err          resp.Value // None if the batch was applied
+	pendingLoops atomic.Int32
 }
 
-// deliver posts a decided batch to the loops whose sessions wait for it.
-func (svc *Service) deliver(local *sm.Local, fault resp.Value) {
+// deliver posts a completed batch to the loops whose sessions wait for it.
+func (svc *Service) deliver(local *sm.Local, errReply resp.Value) {
 	var concerned []*loop
 	for i := range local.Ops {
 		if s := sessionOf(local.Ops[i].Owner); s != nil && !slices.Contains(concerned, s.loop) {
@@ -31,8 +31,8 @@ func (svc *Service) deliver(local *sm.Local, fault resp.Value) {
 		svc.writer.Recycle(local)
 		return
 	}
-	d := &delivery{local: local, err: fault}
-	d.loops.Store(int32(len(concerned)))
+	d := &delivery{local: local, err: errReply}
+	d.pendingLoops.Store(int32(len(concerned)))
 	svc.posts.deliver(d, concerned)
 }
 
@@ -51,12 +51,12 @@ func sessionOf(owner any) *Session {
 
 // deliver hands this loop's sessions their replies, in order.
 func (l *loop) deliver(d *delivery) {
-	l.unanswered = 0
+	l.writesInFlight = 0
 	out, start := d.local.Out, 0
 	failed, aborted := !d.err.IsNone(), false
 	for i := range d.local.Ops {
 		op := &d.local.Ops[i]
-		end := op.End
+		end := op.ReplyEnd
 		var reply []byte
 		if !failed {
 			reply = out[start:end]
@@ -78,26 +78,26 @@ func (l *loop) deliver(d *delivery) {
 			}
 		case *waiter:
 			if o.s.loop == l {
-				o.tried(op, reply, d.err)
+				o.handleResult(op, reply, d.err)
 			}
 		}
 	}
 	l.endTally()
-	if d.loops.Add(-1) == 0 {
+	if d.pendingLoops.Add(-1) == 0 {
 		l.svc.writer.Recycle(d.local)
 	}
 }
 
 func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
-	if s.closed || !d.err.IsNone() || mute && op.Late == nil {
-		op.DropKept()
+	if s.closed || !d.err.IsNone() || mute && op.Deferred == nil {
+		op.Unpin()
 	}
 	if op.Large != nil {
 		s.deliverLarge(op, reply, d, mute)
 		return
 	}
-	if op.Late != nil && d.err.IsNone() {
-		s.putOff(op, mute)
+	if op.Deferred != nil && d.err.IsNone() {
+		s.deferRead(op, mute)
 		return
 	}
 	if op.Kind == sm.OpRequest && op.Spec == nil {
@@ -111,7 +111,7 @@ func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 
 // passLongReply is passReply for a command whose reply may begin with pieces.
 func (l *loop) passLongReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, mute bool) {
-	if op.Long == nil {
+	if op.LongReply == nil {
 		l.passReply(s, op, reply, d, mute)
 		return
 	}
@@ -124,28 +124,27 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *delivery, 
 	if !d.err.IsNone() {
 		reply = failureOf(op, d.err).Append(nil, s.proto)
 		if op.Kind == sm.OpReply {
-			reply = op.Ready[0]
+			reply = op.ReadyReplies[0]
 		}
 	} else if op.Spec != nil {
-		l.accountWrite(s, op, len(reply) > 0 && reply[0] == '-')
-		if l.svc.weighs(&l.svc.largeReplies, len(reply)) {
+		l.recordWrite(s, op, len(reply) > 0 && reply[0] == '-')
+		if l.svc.wantsSample(&l.svc.largeReplies, len(reply)) {
 			s.noteSize(&l.svc.largeReplies, l.tally.entry, op.Args, len(reply))
 		}
 		if stats := l.svc.stats.Slots.Load(); stats != nil {
 			countReply(stats, op.Spec, op.Args, l.svc.writer.ApplyTime(), len(reply))
 		}
 	}
-	counts := op.Kind != sm.OpReply && op.Long == nil // else it was counted when it was made, or is the end of a reply
-	if counts && !mute && !s.closed && len(reply) > 0 && reply[0] == '-' {
+	countsError := op.Kind != sm.OpReply && op.LongReply == nil // otherwise it was counted when it was built, or is the tail of a reply
+	if countsError && !mute && !s.closed && len(reply) > 0 && reply[0] == '-' {
 		s.svc.stats.ErrorReply(reply[1:])
 	}
 	s.takeReply(reply, op.Rev, mute)
 }
 
-// failureOf returns the reply to an op whose batch has failed. That a batch was applied does not
-// tell whether an op in it was undone or skipped.
+// failureOf returns the reply to an op whose batch has failed. Knowing that a batch was applied does not reveal whether an op in it was rolled back or skipped.
 func failureOf(op *sm.LocalOp, err resp.Value) resp.Value {
-	if (op.Trial || op.Chained) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
+	if (op.IsAttempt || op.Chained) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
 		return commit.OutcomeUnknown
 	}
 	return err
@@ -161,68 +160,67 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 		return
 	}
 	if !mute {
-		if s.pendingReads > 0 { // put off before it
-			s.answerAgain(readOp{s: s, ready: true, raw: slices.Clone(reply)})
+		if s.pendingReads > 0 { // earlier reads were deferred
+			s.appendDeferred(readOp{s: s, ready: true, raw: slices.Clone(reply)})
 			return
 		}
-		if len(reply) > 0 && reply[0] == '-' && s.overflows(bytes.TrimSpace(reply[1:])) {
+		if len(reply) > 0 && reply[0] == '-' && s.closeOnOverflow(bytes.TrimSpace(reply[1:])) {
 			return
 		}
-		if len(reply) >= sm.OwnReply {
-			if reply = s.takeLong(resp.Raw(reply).Pieces(s.proto)); s.closed {
+		if len(reply) >= sm.OwnedReplyMin {
+			if reply = s.queueLongReply(resp.Raw(reply).Pieces(s.proto)); s.closed {
 				return
 			}
 		}
-		s.out = append(s.room(), reply...)
-		s.replied(len(reply))
+		s.out = append(s.outBuffer(), reply...)
+		s.recordReply(len(reply))
 	}
-	s.loop.touch(s)
+	s.loop.markDirty(s)
 }
 
-// putOff takes a read that its batch has put off. It runs off the loop, on the state at its place in the log.
-func (s *Session) putOff(op *sm.LocalOp, mute bool) {
+// deferRead takes a read that apply has deferred. It runs on the pool, against the state at its position in the log.
+func (s *Session) deferRead(op *sm.LocalOp, mute bool) {
 	s.pendingWrites--
 	if s.closed {
 		return
 	}
-	s.answerAgain(s.lateRead(op, mute))
+	s.appendDeferred(s.deferredReadOp(op, mute))
 }
 
-func (s *Session) lateRead(op *sm.LocalOp, mute bool) readOp {
-	late := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, quiet: op.Discreet, late: op.Late.Place, kept: op.Late.Kept}
-	return detach(&late)
+func (s *Session) deferredReadOp(op *sm.LocalOp, mute bool) readOp {
+	deferred := readOp{s: s, entry: s.svc.bySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, mute: mute, noTouch: op.Discreet, position: op.Deferred.Position, pinned: op.Deferred.Pinned}
+	return detach(&deferred)
 }
 
-// beginMultiReply returns the beginning of a transaction's reply. The pieces of a long reply are sent like reads that were put off, each when the client has
-// taken the one before.
+// beginMultiReply returns the start of a transaction's reply. The pieces of a long reply are sent like deferred reads, each when the client has read the previous one.
 func (s *Session) beginMultiReply(op *sm.LocalOp, reply []byte, mute bool) []byte {
-	if op.Long == nil {
+	if op.LongReply == nil {
 		return reply
 	}
-	for i, piece := range op.Long.Pieces {
+	for i, piece := range op.LongReply.Pieces {
 		if !mute && !s.closed {
-			s.subs.behind = true
-			s.unsent.pieces += len(piece)
-			s.answerAgain(readOp{s: s, ready: true, owned: true, raw: piece})
-			if read := op.Long.Reads[i]; read != nil {
-				late := s.lateRead(read, false)
-				late.counted = true
-				s.answerAgain(late)
+			s.subs.deferMessages = true
+			s.output.pieceBytes += len(piece)
+			s.appendDeferred(readOp{s: s, ready: true, owned: true, raw: piece})
+			if read := op.LongReply.Reads[i]; read != nil {
+				deferred := s.deferredReadOp(read, false)
+				deferred.counted = true
+				s.appendDeferred(deferred)
 			}
 		}
 	}
-	return op.Long.Pieces[0]
+	return op.LongReply.Pieces[0]
 }
 
 // endMultiReply sends the messages that waited for the end of a long reply.
 func (s *Session) endMultiReply() {
 	switch {
-	case !s.subs.behind || s.closed:
+	case !s.subs.deferMessages || s.closed:
 	case s.pendingReads == 0:
-		s.hearBehind()
+		s.sendDeferredMessages()
 	default:
-		s.answerAgain(readOp{s: s, ready: true, then: func(resp.Value) bool {
-			s.hearBehind()
+		s.appendDeferred(readOp{s: s, ready: true, onReply: func(resp.Value) bool {
+			s.sendDeferredMessages()
 			return true
 		}})
 	}

@@ -8,8 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestSmallRules has short talks of two clients, a and b. A line is a client, what it sends, and behind an arrow a part of what it gets next.
-// Either half may be empty.
+// TestSmallRules runs short dialogues of two clients, a and b. A line has a client, what it sends, and after an arrow a part of what it receives next. Either half may be empty.
 func TestSmallRules(t *testing.T) {
 	for name, text := range map[string]string{
 		"a key named twice": `

@@ -7,19 +7,18 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
-// nanosOfStep estimates the time of one step of a script. The state machine has no clock, so the run times of commands that scripts call are computed
+// nanosPerStep estimates the time of one step of a script. The state machine has no clock, so the run times of commands that scripts call are computed
 // from their steps.
-const nanosOfStep = 5
+const nanosPerStep = 5
 
 // noClient is the client address in the slow log for a command that a script called.
 const noClient = "?:0"
 
-// scriptWitness adds the commands that scripts call to the statistics, the slow log and MONITOR. Its methods run on the script's goroutine: the one that
-// applies, or one of the pool.
-type scriptWitness struct{ svc *Service }
+// scriptObserver adds the commands that scripts call to the statistics, the slow log and MONITOR. Its methods run on the script's goroutine: the apply goroutine, or one of the pool.
+type scriptObserver struct{ svc *Service }
 
-// Called implements command.Witness.
-func (w scriptWitness) Called(spec *command.Spec, db uint32, argv [][]byte, steps int, refused, failed bool) {
+// Called implements command.ScriptObserver.
+func (w scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, steps int, refused, failed bool) {
 	svc := w.svc
 	e := svc.bySpec[spec]
 	if e == nil {
@@ -29,13 +28,13 @@ func (w scriptWitness) Called(spec *command.Spec, db uint32, argv [][]byte, step
 		e.stats.Rejected.Add(1)
 		return
 	}
-	nanos := int64(steps) * nanosOfStep
-	svc.count(e, nanos, 1)
+	nanos := int64(steps) * nanosPerStep
+	svc.countRuns(e, nanos, 1)
 	if failed {
 		e.stats.Failed.Add(1)
 	}
 	if svc.stats.Slow.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
-		svc.stats.Slow.Note(diagnostics.LoggedCommand{At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Client: noClient})
+		svc.stats.Slow.Record(diagnostics.LoggedCommand{At: time.Now(), Cost: nanos / int64(time.Microsecond), Args: argv, Client: noClient})
 	}
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
@@ -44,25 +43,25 @@ func (w scriptWitness) Called(spec *command.Spec, db uint32, argv [][]byte, step
 	for _, m := range svc.monitors.list() {
 		m.loop.post(func() {
 			if !m.closed {
-				m.watches(line)
+				m.sendMonitorLine(line)
 			}
 		})
 	}
 }
 
-// Failed implements command.Witness.
-func (w scriptWitness) Failed(text []byte) { w.svc.stats.ErrorReply(text) }
+// Failed implements command.ScriptObserver.
+func (w scriptObserver) Failed(text []byte) { w.svc.stats.ErrorReply(text) }
 
-var _ command.Witness = scriptWitness{}
+var _ command.ScriptObserver = scriptObserver{}
 
 // scriptForm returns the form of e, a command that runs scripts, for these args. A script that is declared to write nothing runs as a read. But if its
 // text is not stored yet, the command has to go through the log, which stores the text.
 func (svc *Service) scriptForm(e *entry, args [][]byte) *entry {
-	switch quiet, stored := svc.machine.QuietScript(e.Spec, args); {
+	switch quiet, stored := svc.machine.IsReadOnlyScript(e.Spec, args); {
 	case !quiet:
 		return e
 	case stored:
-		return e.reading
+		return e.readForm
 	}
-	return e.quiets
+	return e.noWritesForm
 }

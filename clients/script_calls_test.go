@@ -34,8 +34,8 @@ func TestScriptsShow(t *testing.T) {
 	c.Contains("INFO memory", "number_of_cached_scripts:2\r\nnumber_of_functions:1\r\nnumber_of_libraries:1")
 }
 
-// TestQuietScripts: a script or function that says that it writes nothing is a read, but for a text that has to be stored. A pause of writes stops neither.
-func TestQuietScripts(t *testing.T) {
+// TestNoWritesScripts: a script or function that is declared no-writes runs as a read, unless its text has to be stored. A pause of writes stops neither.
+func TestNoWritesScripts(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SET a 1", "OK")
@@ -47,8 +47,8 @@ func TestQuietScripts(t *testing.T) {
 		for _, w := range append(words, "1", "a") {
 			args = append(args, []byte(w))
 		}
-		if e := n.scriptForm(n.commandOf(args[0]), args); e.quiet != quiet || (e.Write == nil) != reads {
-			t.Errorf("%q: quiet %v, a read %v", words, e.quiet, e.Write == nil)
+		if e := n.scriptForm(n.commandOf(args[0]), args); e.declaresNoWrites != quiet || (e.Write == nil) != reads {
+			t.Errorf("%q: quiet %v, a read %v", words, e.declaresNoWrites, e.Write == nil)
 		}
 	}
 	c.Want("CLIENT PAUSE 100000 WRITE", "OK")
@@ -68,7 +68,7 @@ func TestQuietScripts(t *testing.T) {
 	c.Want("CLIENT UNPAUSE", "OK")
 }
 
-// TestLongReadingScript: others are served while a script that only reads runs for long. It sees the state that it began with, and can be ended.
+// TestLongReadingScript: other clients are served while a long read-only script runs. It sees the state at its start, and can be killed.
 func TestLongReadingScript(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -76,7 +76,7 @@ func TestLongReadingScript(t *testing.T) {
 	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() while redis.call('GET','a') == '1' do end return 'changed' end, flags={'no-writes'}}"`, `"l"`)
 	c.Want("SET a 1", "OK")
 	long.Send("FCALL_RO", "f", "0")
-	for !strings.Contains(c.Say("FUNCTION STATS"), "duration_ms") {
+	for !strings.Contains(c.Run("FUNCTION STATS"), "duration_ms") {
 		if t.Failed() {
 			return
 		}
@@ -84,7 +84,7 @@ func TestLongReadingScript(t *testing.T) {
 	began := time.Now()
 	c.Want("SET a 2", "OK")
 	for range 20 {
-		c.Say("INCR n")
+		c.Run("INCR n")
 	}
 	t.Log("21 writes beside it took", time.Since(began))
 	c.Contains("SCRIPT KILL", "You can only call FUNCTION KILL")
@@ -113,7 +113,7 @@ func TestScriptProtocol(t *testing.T) {
 	c.Contains(`EVAL "return redis.call('DEBUG','PROTOCOL','map')" 0`, "can't run this command")
 }
 
-// TestFunctionsChange: a call finds the function of the libraries as they are.
+// TestFunctionsChange: a call finds the function in the current libraries.
 func TestFunctionsChange(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -128,7 +128,7 @@ func TestFunctionsChange(t *testing.T) {
 	c.Want("FUNCTION LOAD "+load("a", "h", "4"), `"a"`)
 	c.Contains("FUNCTION LOAD REPLACE "+load("a", "g", "5"), "Function g already exists")
 	c.Want("FCALL h 0", "(integer) 4")
-	if got := regexp.MustCompile(`"library_name" *\n *\d+\) +"(.)"|library_name.*"(.)"`).FindAllString(c.Say("FUNCTION LIST"), -1); len(got) != 3 || !strings.Contains(got[0], `"a"`) || !strings.Contains(got[2], `"z"`) {
+	if got := regexp.MustCompile(`"library_name" *\n *\d+\) +"(.)"|library_name.*"(.)"`).FindAllString(c.Run("FUNCTION LIST"), -1); len(got) != 3 || !strings.Contains(got[0], `"a"`) || !strings.Contains(got[2], `"z"`) {
 		t.Errorf("libraries are %q, want a, m and z", got)
 	}
 	c.Want("FUNCTION DELETE m", "OK")

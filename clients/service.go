@@ -34,7 +34,7 @@ type Options struct {
 	Clock  *members.Clock
 	Writer *commit.Writer
 	Pool   *pool.Pool
-	Stats  *diagnostics.Stats // the service counts into them
+	Stats  *diagnostics.Stats // the service adds to these counters
 	TLS    *tlsconf.Current
 	Node   Node
 
@@ -45,19 +45,19 @@ type Options struct {
 	SocketPerm os.FileMode // of the unix socket, if unixsocketperm is not set
 }
 
-// Node has the questions that a Service asks the node around it.
+// Node is what a Service needs from the node that it runs in.
 type Node struct {
-	Shards  *shards.Cluster
-	Loading *atomic.Bool               // the node has not finished its start
-	Follows func() bool                // whether the group follows another server, so that clients may not write
-	Role    func() (mode, role string) // as HELLO shows them
-	Others  func() int64               // how many connections of other protocols count towards maxclients; may be nil
+	Shards           *shards.Cluster
+	Loading          *atomic.Bool               // the node has not finished starting
+	IsReplica        func() bool                // whether the group replicates from a source, so that clients may not write
+	Role             func() (mode, role string) // as HELLO shows them
+	OtherConnections func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
 	// Export writes all data to a file in the format of Redis, or returns an error reply. It blocks until it is done or ctx ends.
-	Export func(ctx context.Context, to Peer, noKeys bool) (file io.ReadSeekCloser, fault resp.Value)
+	Export func(ctx context.Context, to Peer, noKeys bool) (file io.ReadSeekCloser, errReply resp.Value)
 }
 
-// Service serves the clients of one node. The node calls New, Hooks, Join and Listen in this order, and Close in the end.
+// Service serves the clients of one node. The node calls New, Hooks, Attach and Listen in this order, and finally Close.
 type Service struct {
 	// These belong to the node.
 	conf       *conf.Set
@@ -66,31 +66,31 @@ type Service struct {
 	writer     *commit.Writer
 	pool       *pool.Pool
 	stats      *diagnostics.Stats
-	secure     *tlsconf.Current
+	tls        *tlsconf.Current
 	machine    *sm.Machine      // for reads only
-	replica    *replica.Replica // to ask when a read may run, and when a reply may leave
+	replica    *replica.Replica // decides when a read may run, and when a reply may be sent
 	node       Node
 	memory     int64
 	socketPerm os.FileMode
 	forwards   bool // in a shard, clients are not redirected: see forward.go
 
-	table   *command.Table
-	public  *command.Table // table with the names that rename-command gives
-	entries map[string]*entry
-	bySpec  map[*command.Spec]*entry
+	table          *command.Table
+	publicCommands *command.Table // table with the names that rename-command gives
+	entries        map[string]*entry
+	bySpec         map[*command.Spec]*entry
 
 	net     *network
 	loops   []*loop
 	serving atomic.Bool     // loops is complete
-	life    context.Context // ends at Close
-	end     context.CancelFunc
+	ctx     context.Context // canceled by Close
+	cancel  context.CancelFunc
 
 	clients      clientList
 	clientMemory clientMemory
 	nextClient   atomic.Uint64
 	limits       atomic.Pointer[limits]
 	pause        pauseState
-	moves        atomic.Int32 // MIGRATE commands under way
+	migrations   atomic.Int32 // MIGRATE commands in progress
 
 	users      *accounts.Users
 	aclLog     diagnostics.Refusals
@@ -100,35 +100,35 @@ type Service struct {
 	largeRequests, largeReplies diagnostics.CommandLog
 	hot                         hotKeys
 
-	monitors monitors
-	hub      hub
-	posts    commitPosts
-	changes  *watch.Log
-	waiters  waiters
-	large    *large.Runner
-	holds    large.Holds
-	scripts  scriptTurns
-	led      int64 // monotonic nanoseconds; when this node last knew a leader. Only Tidy uses it
+	monitors     monitors
+	hub          hub
+	posts        commitPosts
+	changes      *watch.Feed
+	waiters      waiters
+	large        *large.Runner
+	keyLocks     large.KeyLocks
+	scripts      scriptLimiter
+	leaderSeenAt int64 // monotonic nanoseconds; when this node last knew a leader. Only Maintain uses it
 }
 
-// New returns a service that does not listen yet. It fails if the configuration has wrong users or wrong names of commands.
+// New returns a service that does not listen yet. It fails if the configuration has invalid users or command names.
 func New(o Options) (*Service, error) {
 	svc := &Service{
-		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, secure: o.TLS,
+		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, tls: o.TLS,
 		node: o.Node, memory: o.Memory, socketPerm: o.SocketPerm, forwards: !o.Conf.Bool("cluster-enabled"),
 	}
 	svc.table, svc.entries = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
 	svc.users = svc.newUsers()
 	numberCommands(svc.users.Commands, svc.entries)
-	if err := errors.Join(svc.users.TakeGiven(), svc.rename()); err != nil {
+	if err := errors.Join(svc.users.LoadConfigured(), svc.rename()); err != nil {
 		return nil, err
 	}
-	svc.public, svc.bySpec = svc.publicTable(), bySpec(svc.entries)
+	svc.publicCommands, svc.bySpec = svc.publicTable(), bySpec(svc.entries)
 	for _, e := range svc.sortedEntries() {
 		svc.stats.ByCommand = append(svc.stats.ByCommand, e.stats)
 	}
-	svc.life, svc.end = context.WithCancel(context.Background())
-	svc.changes = svc.newChangeLog()
+	svc.ctx, svc.cancel = context.WithCancel(context.Background())
+	svc.changes = svc.newChangeFeed()
 	svc.hub.caches.Post = svc.posts.notify
 	svc.writer.Deliver = svc.deliver
 	svc.applyConf(nil)
@@ -142,8 +142,8 @@ func (svc *Service) Table() *command.Table { return svc.table }
 // Users returns the accounts by which clients log in.
 func (svc *Service) Users() *accounts.Users { return svc.users }
 
-// Changes returns the log of changes, as clients follow it.
-func (svc *Service) Changes() *watch.Log { return svc.changes }
+// Changes returns the change feed that clients consume.
+func (svc *Service) Changes() *watch.Feed { return svc.changes }
 
 // Listen opens the client ports, and returns their addresses.
 func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error) {
@@ -157,32 +157,30 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 // Dial connects to the service by a pipe inside the process. CLIENT LIST shows from as the address.
 func (svc *Service) Dial(from string) net.Conn {
 	near, far := net.Pipe()
-	go svc.net.serveStream(svc.net.inside, newStreamConn(far, overUnix, from), func() {})
+	go svc.net.serveStream(svc.net.inProcess, newStreamConn(far, overUnix, from), func() {})
 	return near
 }
 
-// Publish sends messages to the subscribers of this node alone. The list belongs to the service from then on.
-func (svc *Service) Publish(list []keyspace.Message) { svc.hub.tell(list) }
+// Publish sends messages to this node's subscribers only. The list belongs to the service from then on.
+func (svc *Service) Publish(list []keyspace.Message) { svc.hub.publish(list) }
 
 // Paused reports whether CLIENT PAUSE is in force. No key may change then.
 func (svc *Service) Paused() bool { return svc.pause.active() }
 
-// Tidy ends what has lasted too long: waiting for the disk or for a quorum, unread replies, idle connections. One goroutine calls it once a second.
-func (svc *Service) Tidy() {
-	svc.giveUpWithheld()
-	svc.endLonelyReads()
+// Maintain enforces timeouts: on waiting for the disk or for a quorum, on unread replies, and on idle connections. One goroutine calls it once a second.
+func (svc *Service) Maintain() {
+	svc.expireWithheld()
+	svc.failLeaderlessReads()
 	svc.checkUnread()
 	svc.closeIdle()
 }
 
-// CheckCaches bounds how long caches of clients can be stale. It is called once a second, by a
-// goroutine that waits for neither the disk nor the store.
-func (svc *Service) CheckCaches() { svc.emptyLonelyCaches() }
+// CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a goroutine that waits for neither the disk nor the store.
+func (svc *Service) CheckCaches() { svc.flushCachesIfCutOff() }
 
-// Close takes no more commands, and calls drain, which waits for the writes under way. Then it sends their replies and closes all connections.
-// It stops waiting for the loops when ctx ends.
+// Close stops accepting commands, and calls drain, which waits for the writes in flight. Then it sends their replies and closes all connections. It stops waiting for the loops when ctx is done.
 func (svc *Service) Close(ctx context.Context, drain func()) {
-	svc.end()
+	svc.cancel()
 	if svc.net == nil {
 		drain()
 		return
@@ -191,7 +189,7 @@ func (svc *Service) Close(ctx context.Context, drain func()) {
 	svc.net.quiesce(ctx)
 	drain()
 	for _, l := range svc.loops {
-		l.post(l.release)
+		l.post(l.releaseWithheld)
 	}
 	svc.net.quiesce(ctx)
 	svc.net.stop(ctx)

@@ -16,91 +16,87 @@ import (
 
 // Limits of one connection.
 const (
-	// backlogMax bounds what is received and not yet parsed while the session waits for replies.
+	// backlogMax bounds the input that is received and not yet parsed while the session waits for replies.
 	backlogMax = 1 << 30
-	// aheadOfRepliesMax is the same bound for a client that takes its replies: the node then reads no more from its socket. Other clients may take their
-	// replies only when they have sent everything, so backlogMax is higher.
-	aheadOfRepliesMax = 4 << 20
+	// readAheadMax is the same bound for a client that reads its replies: the node then stops reading from its socket. Other clients may read their replies only after they have sent everything, so backlogMax is higher.
+	readAheadMax = 4 << 20
 	// bufferKeepMax is the largest buffer an idle session keeps.
 	bufferKeepMax = 64 << 10
-	// inputKeptLeast is the length from which a command may keep the input buffer.
-	inputKeptLeast = 256 << 10
+	// retainInputMin is the size from which a command may take ownership of the input buffer.
+	retainInputMin = 256 << 10
 )
 
-// replyMode is CLIENT REPLY's.
+// replyMode is the setting of CLIENT REPLY.
 type replyMode uint8
 
 const (
 	replyOn replyMode = iota
 	replyOff
-	replySkip // the next command's reply is dropped, then on
+	replySkip // drops the next command's reply, then returns to replyOn
 )
 
-// Session is one client connection: what it sent and is not parsed yet, what waits for replies, and the
-// state that commands such as SELECT and MULTI leave on it.
+// Session is one client connection: its unparsed input, the commands that wait for replies, and the state that commands such as SELECT and MULTI set.
 //
-// Replies leave in the order of the commands. A read behind pending writes rides in their batch; a write behind pending
-// reads parks the session until they are answered. So pendingReads > 0 and pendingWrites > 0 are true at once only when a
-// batch had no room for the reads in it: then they are put off, and all that is answered behind them.
+// Replies are sent in the order of the commands. A read after pending writes runs inline in their batch; a write after pending reads parks the session until they are answered. So pendingReads and pendingWrites are both positive only when apply has deferred a read in a batch. All later replies are then deferred too.
 type Session struct {
 	svc  *Service
 	loop *loop
 	conn transport
 	info clientInfo
 
-	in     []byte // received; from head on not yet parsed
-	head   int
-	inUse  bool // the present command lies in it,
-	inKept bool // and keeps it: see keepArgs
-	reader resp.Reader
-	out    []byte       // replies to be written when the event ends
-	long   pieces.Queue // replies in front of out, which is not empty then
-	left   int64        // bytes of replies written so far
-	dirty  bool         // is in loop.dirty
-	halted bool         // the client waits to send more
-	window window
-	idle   idleHope
-	unsent unsent
-	large  largeState
+	in            []byte // received input; unparsed from inOffset on
+	inOffset      int
+	parsingBuffer bool // the current command's arguments point into in
+	inRetained    bool // the current command has taken ownership of in: see retainArgs
+	reader        resp.Reader
+	out           []byte       // replies to be written when the event ends
+	longReplies   pieces.Queue // replies that precede out; if there are any, out is not empty
+	bytesWritten  int64        // bytes of replies written so far
+	dirty         bool         // is in loop.dirty
+	readPaused    bool         // the socket is not being read, so the client has to wait
+	window        window
+	noopBackoff   noopBackoff
+	output        outputState
+	large         largeState
 
-	proto         resp.Protocol
-	db            uint32
-	authenticated bool
-	account       atomic.Pointer[accounts.Account]
-	unasked       bool // it is the default user without AUTH or HELLO
-	changesUsers  bool // the command that waits changes users
-	expelled      bool // that has removed the session's own user, so it ends behind the reply
-	mode          replyMode
-	stale         bool // READONLY: reads are local
-	reconfigures  bool // REPLICAOF was said: see kill
-	noTouch       bool
-	noRoom        bool // the present command may not grow the data: see room
+	proto           resp.Protocol
+	db              uint32
+	authenticated   bool
+	account         atomic.Pointer[accounts.Account]
+	implicitLogin   bool // logged in as the default user without AUTH or HELLO
+	changingUsers   bool // the suspended command changes users
+	closeAfterReply bool // the command deleted this session's own user, or revoked rights that it is using
+	replyMode       replyMode
+	staleReads      bool // READONLY: reads are local
+	sentReplicaOf   bool // the client has sent REPLICAOF: see kill
+	noTouch         bool
+	outOfMemory     bool // the current command may not add data: see waitsForAdmission
 
-	pendingWrites int // ops in batches, riders included
-	pendingReads  int // reads that wait for their view
-	parked        bool
-	waiting       bool        // the answer to a command comes later, by finish
-	late          lateCommand // that command
-	executed      []executed  // transactions on their way, oldest first
-	executing     int         // bytes of their commands
-	closing       bool        // closes once all replies are written; nothing more is parsed
-	ended         bool        // the client sends no more; closes once what it sent is answered
-	closed        bool
-	again         []readOp // reads that must run again off the loop, and those behind them
-	catching      bool     // a goroutine of the pool is at work on again
+	pendingWrites   int // ops in batches, including inline reads and replies
+	pendingReads    int // reads that wait for their view
+	parked          bool
+	suspended       bool            // a command's reply is deferred until finish is called
+	deferredCmd     deferredCommand // that command
+	stagedMultis    []stagedMulti   // transactions in flight, oldest first
+	multiBytes      int             // bytes of their commands
+	closing         bool            // closes once all replies are written; nothing more is parsed
+	inputClosed     bool            // the client has stopped sending; closes once its commands are answered
+	closed          bool
+	deferredReads   []readOp // reads that must run on the pool, and the replies after them
+	deferredRunning bool     // a goroutine of the pool is working on deferredReads
 
-	blocked *waiter // the command that waits
-	multi   *multi
-	exec    *execution // an EXEC whose session commands are being run
-	watched []sm.Guard
-	subs    subscriptions
-	cache   *cache // that the client keeps; nil without CLIENT TRACKING
-	replica replicaSays
-	export  *export // SYNC at work
-	mutedMe muted
-	lastRev uint64 // main revision of the last write, for WAIT
+	blocked    *waiter // the blocking command that is waiting
+	multi      *multi
+	exec       *execution // an EXEC whose session commands are being run
+	watched    []sm.Guard
+	subs       subscriptions
+	cache      *cache // the client-side cache; nil without CLIENT TRACKING
+	replconf   replconfState
+	export     *export // SYNC in progress
+	mutedOwner muted
+	lastRev    uint64 // main revision of the last write, for WAIT
 
-	watchedBytes int // of the keys in watched
+	watchedBytes int // size of the keys in watched
 	footprint    footprint
 	sharding     sharding
 }
@@ -110,20 +106,20 @@ type muted struct{ s *Session }
 
 func (l *loop) newSession(conn transport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
-	s.mutedMe.s = s
+	s.mutedOwner.s = s
 	s.info.id = l.svc.nextClient.Add(1)
 	s.info.remote, s.info.local, s.info.kind = conn.Remote(), conn.Local(), conn.Kind()
 	s.info.fd, s.info.host = fdOf(conn), hostOf(s.info.remote)
 	s.info.created = time.Now()
 	s.info.lastUsed.Store(l.svc.mono())
-	s.info.multi.Store(-1)
+	s.info.multiCommands.Store(-1)
 	s.info.redirect.Store(-1)
 	s.info.proto.Store(int32(resp.RESP2))
 	s.logOut()
-	s.stale = l.svc.conf.View().String("read-consistency") == "stale"
+	s.staleReads = l.svc.conf.View().String("read-consistency") == "stale"
 	l.sessions[s.info.id] = s
 	l.svc.clients.add(s)
-	s.measure()
+	s.reportMemory()
 	return s
 }
 
@@ -136,24 +132,24 @@ func (s *Session) feed(b []byte) {
 	defer s.loop.leave()
 	s.svc.stats.Reads.Add(1)
 	s.info.lastUsed.Store(s.svc.mono())
-	if len(s.in) == 0 && !s.stuck() {
+	if len(s.in) == 0 && !s.mustWait() {
 		n := s.parse(b)
 		s.in = append(s.in, b[n:]...)
 	} else {
 		if len(s.in)+len(b) > cap(s.in) && len(s.in) > bufferKeepMax { // append would copy a long request five times
-			s.in = append(make([]byte, 0, s.inputRoom(len(b))), s.in...)
+			s.in = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.in...)
 		}
 		s.in = append(s.in, b...)
-		s.measure() // a command that takes too much does not run
+		s.reportMemory() // a command that uses too much memory does not run
 		s.resume()
 	}
 	s.checkQuery()
 }
 
-// inputRoom returns the size of the next buffer for input, when so many bytes do not fit into the present one.
-func (s *Session) inputRoom(more int) int {
+// nextInputCapacity returns the size of the next input buffer, when more bytes do not fit into the current one.
+func (s *Session) nextInputCapacity(more int) int {
 	need := len(s.in) + more
-	if whole := s.head + s.reader.Want(); whole > need { // it is in the middle of a request
+	if whole := s.inOffset + s.reader.Want(); whole > need { // it is in the middle of a request
 		return min(2*need, whole+whole/4)
 	}
 	return need + need/4
@@ -161,65 +157,65 @@ func (s *Session) inputRoom(more int) int {
 
 // checkQuery closes a client whose command is too long, or that has sent too much without waiting for replies.
 func (s *Session) checkQuery() {
-	n := int64(len(s.in) - s.head)
-	s.info.query.Store(n)
+	n := int64(len(s.in) - s.inOffset)
+	s.info.queryBytes.Store(n)
 	limit := s.svc.limits.Load().Query
-	if s.stuck() {
+	if s.mustWait() {
 		limit = max(limit, backlogMax)
 	}
 	if limit > 0 && n > limit {
 		s.svc.log.Warn("closing client that reached max query buffer length", "client", s.info.id, "bytes", n)
 		s.close()
 	}
-	s.measure()
-	s.pace()
+	s.reportMemory()
+	s.applyBackpressure()
 }
 
-// pace stops reading from a client that has sent far more than was run, until that has changed.
-func (s *Session) pace() {
-	halt := len(s.in)-s.head > aheadOfRepliesMax && s.parked && s.conn.Buffered() == 0
-	if halt != s.halted && !s.closed {
-		s.halted = halt
-		s.conn.Halt(halt)
+// applyBackpressure stops reading from a client that has sent far more than has been run, until the session catches up.
+func (s *Session) applyBackpressure() {
+	pause := len(s.in)-s.inOffset > readAheadMax && s.parked && s.conn.Buffered() == 0
+	if pause != s.readPaused && !s.closed {
+		s.readPaused = pause
+		s.conn.PauseReading(pause)
 	}
 }
 
-// stuck reports whether the next command has to wait. Whatever it waits for calls resume.
-func (s *Session) stuck() bool {
-	return s.parked || s.waiting || s.closing || s.closed || s.unsent.held || s.loop.ending
+// mustWait reports whether the next command has to wait. Whatever it waits for calls resume.
+func (s *Session) mustWait() bool {
+	return s.parked || s.suspended || s.closing || s.closed || s.output.throttled || s.loop.shuttingDown
 }
 
-// resume goes on parsing, if the session has nothing to wait for any more.
+// resume continues parsing, if the session has nothing more to wait for.
 func (s *Session) resume() {
-	if s.parked && s.pendingReads == 0 && !s.large.waits(s.pendingWrites) && s.window.open(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.holds(s) {
+	if s.parked && s.pendingReads == 0 && !s.large.staysParked(s.pendingWrites) && s.window.tryReopen(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
 		s.parked = false
 	}
-	if s.stuck() || len(s.in) == s.head {
+	if s.mustWait() || len(s.in) == s.inOffset {
 		return
 	}
-	s.inUse = true
-	s.head += s.parse(s.in[s.head:])
-	s.inUse = false
-	switch rest := len(s.in) - s.head; {
+	s.parsingBuffer = true
+	s.inOffset += s.parse(s.in[s.inOffset:])
+	s.parsingBuffer = false
+	switch rest := len(s.in) - s.inOffset; {
 	case s.closed: // by the command itself
-	case s.inKept:
-		s.in, s.head, s.inKept = bytes.Clone(s.in[s.head:]), 0, false
+	case s.inRetained:
+		s.in, s.inOffset, s.inRetained = bytes.Clone(s.in[s.inOffset:]), 0, false
 	case rest == 0:
-		if s.in, s.head = s.in[:0], 0; cap(s.in) > bufferKeepMax {
+		if s.in, s.inOffset = s.in[:0], 0; cap(s.in) > bufferKeepMax {
 			s.in = nil
 		}
-	case s.head > rest: // each byte is moved once at most, however often the session waits
-		copy(s.in, s.in[s.head:])
-		s.in, s.head = s.in[:rest], 0
+	case s.inOffset > rest: // each byte is moved once at most, however often the session waits
+		copy(s.in, s.in[s.inOffset:])
+		s.in, s.inOffset = s.in[:rest], 0
 	}
-	s.info.query.Store(int64(len(s.in) - s.head))
-	s.pace()
+	s.info.queryBytes.Store(int64(len(s.in) - s.inOffset))
+	s.applyBackpressure()
 }
 
-// parse runs the commands in b until one is incomplete or the session is stuck, and returns how many bytes it has used.
+// parse runs the commands in b until one is incomplete or the session must wait, and returns how many bytes it has consumed.
 func (s *Session) parse(b []byte) int {
 	done := 0
-	for done < len(b) && !s.stuck() {
+	for done < len(b) && !s.mustWait() {
 		args, n, err := s.reader.Next(b[done:], &s.svc.limits.Load().Limits, s.authenticated)
 		if err != nil {
 			s.protocolError(err)
@@ -229,34 +225,33 @@ func (s *Session) parse(b []byte) int {
 		if n == 0 {
 			break
 		}
-		if s.loop.parsed, s.large.chain.mayGoOn = n, done+n < len(b); len(args) > 0 && !s.dispatch(args) {
+		if s.loop.requestBytes, s.large.chain.hasMoreInput = n, done+n < len(b); len(args) > 0 && !s.dispatch(args) {
 			break // parked before this command; it is parsed again
 		}
 		if s.cache != nil && len(args) > 0 {
-			s.cache.hasRun(args[0])
+			s.cache.afterCommand(args[0])
 		}
 		done += n
 	}
-	if s.sharding.queuedOwed > 0 && !s.parked { // the client may wait for these before it sends EXEC
-		s.payQueued(queuedReply)
+	if s.sharding.withheldQueued > 0 && !s.parked { // the client may wait for these before it sends EXEC
+		s.flushQueuedReplies(queuedReply)
 	}
 	s.closeChain()
 	return done
 }
 
-// keepArgs returns the arguments of the command that was parsed last, in memory that stays as it is. A long command takes too long to copy, so
-// it keeps the input buffer.
-func (s *Session) keepArgs(args [][]byte) [][]byte {
-	if n := s.loop.parsed; n < inputKeptLeast || !s.inUse || 2*n < len(s.in)-s.head {
+// retainArgs returns the arguments of the command that was parsed last, in memory that will not be overwritten. A long command would take too long to copy, so it takes ownership of the input buffer.
+func (s *Session) retainArgs(args [][]byte) [][]byte {
+	if n := s.loop.requestBytes; n < retainInputMin || !s.parsingBuffer || 2*n < len(s.in)-s.inOffset {
 		return argv.Clone(args)
 	}
-	if s.inKept = true; len(args) <= argsQuickMax { // the reader may use a short list again
+	if s.inRetained = true; len(args) <= shortReadArgsMax { // the reader may reuse a short list
 		return slices.Clone(args)
 	}
 	return args
 }
 
-// protocolError reports a protocol error to the client, behind the replies before it, and closes the session.
+// protocolError reports a protocol error to the client, after the earlier replies, and closes the session.
 func (s *Session) protocolError(err error) {
 	if errors.Is(err, resp.ErrQuery) { // without a reply, as in Redis
 		s.svc.log.Warn("closing client that reached max query buffer length", "client", s.info.id)
@@ -265,22 +260,22 @@ func (s *Session) protocolError(err error) {
 		s.reply(resp.Error(err.Error()))
 	}
 	s.closing = true
-	s.loop.touch(s)
+	s.loop.markDirty(s)
 }
 
-// reply answers a command that has run. It takes its turn behind pending replies.
+// reply answers a command that has run. The reply is sent after any pending replies.
 func (s *Session) reply(v resp.Value) {
 	if v.IsNone() {
 		return
 	}
-	if s.sharding.queuedOwed > 0 {
-		s.payQueued(queuedReply)
+	if s.sharding.withheldQueued > 0 {
+		s.flushQueuedReplies(queuedReply)
 	}
-	switch s.mode {
+	switch s.replyMode {
 	case replyOff:
 		return
 	case replySkip:
-		s.mode = replyOn
+		s.replyMode = replyOn
 		return
 	}
 	if v.IsError() {
@@ -288,76 +283,76 @@ func (s *Session) reply(v resp.Value) {
 	}
 	switch {
 	case s.pendingWrites > 0:
-		s.svc.rideReply(s, v)
+		s.svc.stageReply(s, v)
 	case s.pendingReads > 0:
 		s.loop.queueRead(s, readOp{raw: v.Append(nil, s.proto), ready: true})
 	default:
-		s.out = v.Append(s.room(), s.proto)
-		s.weigh()
-		s.loop.touch(s)
-		s.loop.shortRests = shortRestsMax
+		s.out = v.Append(s.outBuffer(), s.proto)
+		s.checkOutputIfLarge()
+		s.loop.markDirty(s)
+		s.loop.eagerWaits = eagerWaitsMax
 	}
 }
 
 // push sends an out-of-band message at once.
 func (s *Session) push(v resp.Value) {
-	s.out = v.Append(s.room(), s.proto)
-	s.loop.touch(s)
+	s.out = v.Append(s.outBuffer(), s.proto)
+	s.loop.markDirty(s)
 }
 
-// wait stops the session until finish is called on its loop. Meanwhile the command runs on another goroutine, or waits for an event.
-func (s *Session) wait() { s.waiting = true }
+// suspend stops the session until finish is called on its loop. Meanwhile the command runs on another goroutine, or waits for an event.
+func (s *Session) suspend() { s.suspended = true }
 
-// finish ends wait with the command's reply and goes on.
+// finish sends the reply of the suspended command, and resumes the session.
 func (s *Session) finish(v resp.Value) {
-	if !s.waiting {
+	if !s.suspended {
 		return
 	}
-	s.waiting = false
-	late := s.late
-	s.accountLate(v)
+	s.suspended = false
+	cmd := s.deferredCmd
+	s.recordDeferred(v)
 	if s.exec != nil {
-		s.slotDone(v)
+		s.sessionCommandDone(v)
 	} else {
-		s.replyTo(late.entry, late.args, v)
+		s.replyCounted(cmd.entry, cmd.args, v)
 	}
 	s.resume()
 }
 
 // owner returns the receiver of an op's reply: the session, or muted after CLIENT REPLY OFF or SKIP.
 func (s *Session) owner() any {
-	switch s.mode {
+	switch s.replyMode {
 	case replyOff:
-		return &s.mutedMe
+		return &s.mutedOwner
 	case replySkip:
-		s.mode = replyOn
-		return &s.mutedMe
+		s.replyMode = replyOn
+		return &s.mutedOwner
 	}
 	return s
 }
 
-// answerAgain adds a read, or a ready reply, behind the reads that were put off.
-func (s *Session) answerAgain(op readOp) {
+// appendDeferred adds a read, or a ready reply, after the deferred reads.
+func (s *Session) appendDeferred(op readOp) {
 	s.pendingReads++
-	s.again = append(s.again, op)
-	s.loop.touch(s)
+	s.deferredReads = append(s.deferredReads, op)
+	s.loop.markDirty(s)
 }
 
-// room returns the buffer to which the next reply is appended.
-func (s *Session) room() []byte {
+// outBuffer returns the buffer to which the next reply is appended.
+func (s *Session) outBuffer() []byte {
 	if s.out == nil {
 		s.out = s.loop.spares.get()
 	}
 	return s.out
 }
 
-// flush writes the replies, unless they have to wait (see withhold), goes on with what was parked, and closes what is done.
+// flush resumes a parked session, writes the replies unless they have to wait (see withhold), and closes the session if it is done.
 func (s *Session) flush() {
 	if s.closed {
 		s.finishClosed()
 		return
 	}
-	if s.parked || len(s.in) > s.head {
+	if s.parked || len(s.in) > s.inOffset {
 		s.resume()
 	}
 	if len(s.out) > 0 && s.loop.withhold(s) {
@@ -366,58 +361,58 @@ func (s *Session) flush() {
 	s.write()
 }
 
-// write is the part of flush behind withhold: the replies may leave.
+// write is the part of flush after withhold: the replies may be sent.
 func (s *Session) write() {
 	if len(s.out) > 0 {
-		s.sendLong(s.long.Len())
+		s.sendLong(s.longReplies.Len())
 		s.send(s.out)
 		if s.out = s.out[:0]; cap(s.out) > bufferKeepMax {
 			s.loop.spares.put(s.out)
 			s.out = nil
 		}
 		s.checkOutput()
-	} else if s.info.output.Load() != 0 {
+	} else if s.info.outputBytes.Load() != 0 {
 		s.checkOutput()
 	}
-	s.measure()
-	s.pace()
+	s.reportMemory()
+	s.applyBackpressure()
 	if !s.closed {
-		s.goOnReading()
+		s.resumeDeferredReads()
 	}
 	if s.export != nil {
-		s.exportTaken()
+		s.checkExportDrained()
 	}
-	if !s.closed && (s.closing || s.ended) {
+	if !s.closed && (s.closing || s.inputClosed) {
 		s.finishClosing()
 	}
 }
 
 func (s *Session) send(replies []byte) {
 	s.conn.Write(replies)
-	s.left += int64(len(replies))
+	s.bytesWritten += int64(len(replies))
 	s.svc.stats.OutputBytes.Add(int64(len(replies)))
 }
 
-// close ends the connection from this side.
+// close closes the connection from the server's end.
 func (s *Session) close() {
 	if s.closed {
 		return
 	}
 	conn := s.conn
-	s.gone()
+	s.tearDown()
 	conn.Close()
 }
 
-// gone forgets the session. Ops in flight still run; their replies are dropped.
-func (s *Session) gone() {
+// tearDown releases the session's state. Ops in flight still run; their replies are dropped.
+func (s *Session) tearDown() {
 	if s.closed {
 		return
 	}
-	s.closed, s.waiting = true, false
-	s.in, s.head, s.multi, s.watched = nil, 0, nil, nil
-	s.long = pieces.Queue{}
-	for i := range s.again {
-		s.again[i].kept.Drop()
+	s.closed, s.suspended = true, false
+	s.in, s.inOffset, s.multi, s.watched = nil, 0, nil, nil
+	s.longReplies = pieces.Queue{}
+	for i := range s.deferredReads {
+		s.deferredReads[i].pinned.Drop()
 	}
 	delete(s.loop.sessions, s.info.id)
 	s.svc.clients.remove(s)
@@ -425,15 +420,15 @@ func (s *Session) gone() {
 	s.svc.pause.forget(s)
 	s.svc.monitors.remove(s)
 	s.unsubscribeAll()
-	s.sharding.end()
-	s.endCache()
+	s.sharding.closeForwarder()
+	s.stopTracking()
 	if s.export != nil {
-		s.export.end()
+		s.export.cancel()
 	}
 	if s.blocked != nil {
-		s.blocked.forget(false)
+		s.blocked.cleanUp(false)
 	}
 }
 
-// finishClosed frees the replies of a session that is gone.
+// finishClosed frees the replies of a closed session.
 func (s *Session) finishClosed() { s.out = nil }

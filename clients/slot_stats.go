@@ -49,10 +49,10 @@ func (s *Session) countRequest(stats *diagnostics.SlotStats, e *entry, args [][]
 	if n == slot.None {
 		return
 	}
-	var room [24]byte
-	size := len(resp.AppendHeader(room[:0], '*', len(args)))
+	var buf [24]byte
+	size := len(resp.AppendHeader(buf[:0], '*', len(args)))
 	for _, a := range args {
-		size += len(resp.AppendHeader(room[:0], '$', len(a))) + len(a) + len("\r\n")
+		size += len(resp.AppendHeader(buf[:0], '$', len(a))) + len(a) + len("\r\n")
 	}
 	stats.BySlot[n].BytesIn.Add(int64(size))
 }

@@ -14,89 +14,88 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// In a group that is a shard, a command runs only if the shard serves its slot. Otherwise the client is sent elsewhere, or waits a moment while
-// the slot changes its owner. The state machine judges each request again: see sm/slots_judge.go.
+// In a group that is a shard, a command runs only if the shard serves its slot. Otherwise the client is redirected, or waits briefly while the slot changes its owner. The state machine checks each request again: see sm/slots_check.go.
 
-// sharding is what a session has in a cluster of several shards.
+// sharding is a session's state in a cluster of several shards.
 type sharding struct {
-	heldSince int64 // monotonic nanoseconds; 0 unless the next command waits for its slot
-	retrying  bool  // a timer will offer that command again
-	upstream  bool  // the session runs the commands that another node forwards
-	forwarder *shards.Forwarder
-	blocks    bool // the command that is being forwarded may wait for ever
+	waitingSince       int64 // monotonic nanoseconds; 0 unless the next command waits for its slot
+	retryScheduled     bool  // a timer will dispatch that command again
+	forwardedHere      bool  // the session runs the commands that another node forwards
+	forwarder          *shards.Forwarder
+	forwardingBlocking bool // the command that is being forwarded may block forever
 
-	wantsReports bool   // upstream: the forwarding node expects the status of blocking commands
-	ticket       uint64 // upstream: the position that the next blocking command had elsewhere, or 0
-	queuedOwed   int    // replies QUEUED that are held back: see multi_slots.go
+	wantsReports   bool   // with forwardedHere: the forwarding node expects the status of blocking commands
+	ticket         uint64 // with forwardedHere: the next blocking command's queue position elsewhere, or 0
+	withheldQueued int    // number of QUEUED replies that are withheld: see multi_slots.go
 }
 
-// fate is what steer has done with a command.
-type fate uint8
+// routing is what routeBySlot has done with a command.
+type routing uint8
 
 const (
-	goesOn   fate = iota + 1 // it runs as in a group that is alone
-	answered                 // it has its reply, or gets it later
-	heldBack                 // the session has parked before it
+	routeLocal    routing = iota + 1 // it runs here, as in a group that is not a shard
+	routeAnswered                    // it has its reply, or gets it later
+	routeParked                      // the session has parked before it
 )
 
 var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a transaction in a cluster of several shards")
 
-// steer decides where a command runs.
-func (s *Session) steer(t *slot.Table, e *entry, args [][]byte) fate {
-	if e.name == "sunsubscribe" && s.multi != nil && (s.forwards() || s.sharding.upstream) {
-		return s.turnAway(e, args, errForwardedMulti)
+// routeBySlot decides where a command runs.
+func (s *Session) routeBySlot(t *slot.Table, e *entry, args [][]byte) routing {
+	if e.name == "sunsubscribe" && s.multi != nil && (s.shouldForward() || s.sharding.forwardedHere) {
+		return s.rejectOrDeny(e, args, errForwardedMulti)
 	}
 	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && (s.multi == nil || s.multi.dirty) {
-		return goesOn
+		return routeLocal
 	}
 	n, err := s.slotOf(e, args)
 	if err == nil && (n == slot.None || e.Keys.Find != nil) { // these may reach beyond their keys
-		_, err = e.InShard(t, args, n)
+		_, err = e.SlotInShard(t, args, n)
 	}
 	switch {
 	case err == command.ErrMoving:
 		return s.awaitSlot(e, args)
 	case err != nil:
-		return s.turnAway(e, args, command.ErrorReply(err))
+		return s.rejectOrDeny(e, args, command.ErrorReply(err))
 	case n == slot.None && e.Write != nil && strings.HasPrefix(e.name, "function|"):
 		return s.changeFunctions(e, args)
-	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.upstream || s.user() == s.svc.users.Shards):
+	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.forwardedHere || s.user() == s.svc.users.Shards):
 		s.reply(s.actFor(t, args[3]))
-		return answered
-	case s.forwards() && e.name != "ssubscribe":
+		return routeAnswered
+	case s.shouldForward() && e.name != "ssubscribe":
 		return s.forward(t, n, e, args)
 	case n == slot.None || t.Serves(n):
-		return goesOn
+		return routeLocal
 	}
 	reply, changing := s.svc.node.Shards.Route(t, n, s.info.kind == overTLS)
 	if changing {
 		return s.awaitSlot(e, args)
 	}
-	return s.turnAway(e, args, reply)
+	return s.rejectOrDeny(e, args, reply)
 }
 
-// awaitSlot offers a command again in a moment, for write-timeout at most.
-func (s *Session) awaitSlot(e *entry, args [][]byte) fate {
+// awaitSlot dispatches a command again shortly, for at most write-timeout.
+func (s *Session) awaitSlot(e *entry, args [][]byte) routing {
 	h, now := &s.sharding, s.svc.mono()
-	h.heldSince = cmp.Or(h.heldSince, now)
-	waited := time.Duration(now - h.heldSince)
+	h.waitingSince = cmp.Or(h.waitingSince, now)
+	waited := time.Duration(now - h.waitingSince)
 	if waited > s.svc.writer.Timeout() || !s.authenticated {
-		return s.turnAway(e, args, command.ErrorReply(command.ErrMoving))
+		return s.rejectOrDeny(e, args, command.ErrorReply(command.ErrMoving))
 	}
-	if !h.retrying {
-		h.retrying = true
+	if !h.retryScheduled {
+		h.retryScheduled = true
 		time.AfterFunc(time.Millisecond+waited/8, func() {
 			s.loop.post(func() {
-				h.retrying = false
-				s.loop.touch(s)
+				h.retryScheduled = false
+				s.loop.markDirty(s)
 			})
 		})
 	}
-	return heldBack
+	return routeParked
 }
 
-// turnAway refuses a command. A user that may not run it learns only that.
-func (s *Session) turnAway(e *entry, args [][]byte, reply resp.Value) fate {
+// rejectOrDeny rejects a command with reply. A user that may not run the command gets only the permission error.
+func (s *Session) rejectOrDeny(e *entry, args [][]byte, reply resp.Value) routing {
 	if denial := s.denial(e, args); !denial.IsNone() {
 		reply = denial
 	}
@@ -105,24 +104,24 @@ func (s *Session) turnAway(e *entry, args [][]byte, reply resp.Value) fate {
 
 func (s *Session) denial(e *entry, args [][]byte) resp.Value {
 	if rights := s.rights(); rights != nil {
-		return s.forbids(rights, e, args)
+		return s.checkACL(rights, e, args)
 	}
 	return resp.None
 }
 
 // reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look for MOVED, unless the commands
 // before it can still get the redirection.
-func (s *Session) reject(e *entry, reply resp.Value) fate {
+func (s *Session) reject(e *entry, reply resp.Value) routing {
 	if s.abortMulti(); e.name == "exec" {
 		s.endMulti()
-		if s.sharding.queuedOwed > 0 && isRedirection(reply.Encode(s.proto)) {
-			s.payQueued(reply)
+		if s.sharding.withheldQueued > 0 && isRedirection(reply.Encode(s.proto)) {
+			s.flushQueuedReplies(reply)
 			reply = errExecAbort
 		}
 	}
 	e.stats.Rejected.Add(1)
 	s.reply(reply)
-	return answered
+	return routeAnswered
 }
 
 // isRedirection reports whether a reply says that a slot has left this shard, or is leaving it.
@@ -131,42 +130,42 @@ func isRedirection(reply []byte) bool {
 }
 
 // changeFunctions runs FUNCTION LOAD and the like in the first shard.
-func (s *Session) changeFunctions(e *entry, args [][]byte) fate {
+func (s *Session) changeFunctions(e *entry, args [][]byte) routing {
 	if s.pendingWrites+s.pendingReads > 0 {
-		return heldBack
+		return routeParked
 	}
 	if s.multi != nil {
-		return s.turnAway(e, args, errCommonInMulti)
+		return s.rejectOrDeny(e, args, errCommonInMulti)
 	}
-	if refusal := s.refuse(e, args); !refusal.IsNone() {
+	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		return s.reject(e, refusal)
 	}
 	cluster, own := s.svc.node.Shards, argv.Clone(args)
 	own[0] = []byte("FUNCTION")
-	s.svc.show(s, e, args)
-	s.late = newLate(e, own, s.svc.mono())
-	s.laterBy(cluster.Go, func() resp.Value {
+	s.svc.feedMonitors(s, e, args)
+	s.deferredCmd = newDeferredCommand(e, own, s.svc.mono())
+	s.runDeferred(cluster.Go, func() resp.Value {
 		reply, err := cluster.RunCommon(own)
 		if err != nil {
 			return shards.ErrorReply(err)
 		}
 		return resp.Raw(reply)
 	})
-	return answered
+	return routeAnswered
 }
 
-// slotsChanged ends what clients have begun with slots that this shard does not serve any more. The goroutine that applies calls it.
+// slotsChanged ends the clients' operations on slots that this shard no longer serves. The apply goroutine calls it.
 func (svc *Service) slotsChanged(old, t *slot.Table) {
-	svc.node.Shards.Changed(old, t)
+	svc.node.Shards.TableChanged(old, t)
 	if old != nil && t == nil {
 		svc.eachSession(func(s *Session) {
-			if s.sharding.upstream { // its commands are meant for the cluster
+			if s.sharding.forwardedHere { // its commands are meant for the cluster
 				s.close()
 			}
 		})
 	}
 	if t != nil && !old.Served().Without(t.Served()).Empty() {
-		svc.hub.caches.Emptied()
+		svc.hub.caches.InvalidateAll()
 		svc.eachSession(func(s *Session) { s.leaveSlots(t) })
 	}
 }
@@ -183,25 +182,25 @@ func (svc *Service) eachSession(f func(*Session)) {
 
 // leaveSlots ends the session's blocking command and its subscriptions to shard channels, if the table does not serve their slots.
 func (s *Session) leaveSlots(t *slot.Table) {
-	if b := s.blocked; b != nil && b.follows == nil {
+	if b := s.blocked; b != nil && b.feedRequest == nil {
 		if i := slices.IndexFunc(b.keys, func(key string) bool { return !t.ServesKey([]byte(key)) }); i >= 0 {
 			reply, _ := s.svc.node.Shards.Route(t, slot.Of([]byte(b.keys[i])), s.info.kind == overTLS)
-			b.end(reply.Append(nil, b.proto), nil)
+			b.cancel(reply.Append(nil, b.proto), nil)
 		}
 	}
-	if s.subscribedTo(byShard) == 0 {
+	if s.subscriptionCount(byShard) == 0 {
 		return
 	}
 	for _, name := range s.subscriptionsOf(byShard) {
 		if !t.ServesKey([]byte(name)) {
-			left := s.unsubscribe(byShard, name)
-			s.tell(resp.Push(resp.BulkString("sunsubscribe"), resp.BulkString(name), resp.Int(int64(left))).Append(nil, s.proto))
+			remaining := s.unsubscribe(byShard, name)
+			s.sendMessage(resp.Push(resp.BulkString("sunsubscribe"), resp.BulkString(name), resp.Int(int64(remaining))).Append(nil, s.proto))
 		}
 	}
 }
 
 // servesKeys reports whether a shard may answer a command from its own keys.
 func servesKeys(t *slot.Table, e *entry, args [][]byte) bool {
-	n, err := e.InShard(t, args, slot.None)
+	n, err := e.SlotInShard(t, args, slot.None)
 	return err == nil && (n == slot.None || t.Serves(n))
 }

@@ -6,20 +6,18 @@ const (
 	spareBytesMax = 1 << 20 // of one buffer
 )
 
-// spares are reply buffers that are too large for an idle session to keep. The sessions of a loop share them, so that
-// not every large reply allocates a buffer. get returns the buffer that was used last, because it is the most likely to
-// be in the processor's cache.
-type spares struct{ list [][]byte }
+// spareBuffers holds reply buffers that are too large for an idle session to keep. The sessions of a loop share them, so that not every large reply allocates a buffer. get returns the buffer that was used last, because it is the most likely to be in the CPU cache.
+type spareBuffers struct{ list [][]byte }
 
 // put takes a buffer that is no longer in use.
-func (p *spares) put(b []byte) {
+func (p *spareBuffers) put(b []byte) {
 	if len(p.list) < sparesMax && cap(b) <= spareBytesMax {
 		p.list = append(p.list, b[:0])
 	}
 }
 
 // get returns an empty buffer, or nil if there is none.
-func (p *spares) get() []byte {
+func (p *spareBuffers) get() []byte {
 	n := len(p.list)
 	if n == 0 {
 		return nil

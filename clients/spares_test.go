@@ -6,9 +6,8 @@ import (
 	"testing"
 )
 
-// TestLargeTurns has connections ask for more in one turn than is made at a time, small and large by turns: each gets its own
-// replies, in order, whichever client had the buffer before.
-func TestLargeTurns(t *testing.T) {
+// TestLargeReadBatches: connections request more in one iteration than is built at a time, alternating small and large values. Each gets its own replies in order, whichever client had the buffer before.
+func TestLargeReadBatches(t *testing.T) {
 	const conns, rounds, each = 4, 5, 120
 	n := startNode(t)
 	c := n.dial(t)
@@ -42,15 +41,15 @@ func TestLargeTurns(t *testing.T) {
 			}
 		}
 	}
-	kept := make(chan int)
+	result := make(chan int)
 	n.loops[0].post(func() {
-		most := 0
+		largest := 0
 		for _, b := range n.loops[0].spares.list {
-			most = max(most, cap(b))
+			largest = max(largest, cap(b))
 		}
-		kept <- most
+		result <- largest
 	})
-	if most := <-kept; most <= bufferKeepMax || most > spareBytesMax {
-		t.Errorf("the largest buffer kept has %d bytes", most)
+	if largest := <-result; largest <= bufferKeepMax || largest > spareBytesMax {
+		t.Errorf("the largest buffer kept has %d bytes", largest)
 	}
 }

@@ -33,7 +33,7 @@ func startNodeLogging(t *testing.T, log io.Writer, options ...string) *testNode 
 	return &testNode{svc, node, addr}
 }
 
-// Close ends the whole node.
+// Close shuts down the whole node.
 func (n *testNode) Close() error { return n.node.Close() }
 
 // Tests add methods of their own to these clients.
@@ -45,7 +45,7 @@ type (
 func (n *testNode) dial(t *testing.T) *testClient { return &testClient{talk.Dial(t, n.addr)} }
 func (n *testNode) wire(t *testing.T) *wireClient { return &wireClient{talk.DialWire(t, n.addr)} }
 
-// Inner returns a field that another package keeps to itself, so that no package exports a name for tests alone.
+// Inner returns an unexported field of another package, so that no package exports a name only for tests.
 func Inner[T any](of any, field string) *T {
 	return (*T)(reflect.ValueOf(of).Elem().FieldByName(field).UnsafePointer())
 }

@@ -8,19 +8,19 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// account counts one run of a command that took nanos, and adds it to the slow log if it was slow.
-func (svc *Service) account(s *Session, e *entry, args [][]byte, nanos int64, failed bool) {
-	svc.count(e, nanos, 1)
+// recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was slow.
+func (svc *Service) recordCommand(s *Session, e *entry, args [][]byte, nanos int64, failed bool) {
+	svc.countRuns(e, nanos, 1)
 	if failed {
 		e.stats.Failed.Add(1)
 	}
-	if svc.weighs(&svc.stats.Slow, int(nanos)) {
+	if svc.wantsSample(&svc.stats.Slow, int(nanos)) {
 		s.noteTime(e, args, nanos)
 	}
 }
 
-// count adds runs of a command that took nanos each.
-func (svc *Service) count(e *entry, nanos, runs int64) {
+// countRuns adds runs of a command that took nanos each.
+func (svc *Service) countRuns(e *entry, nanos, runs int64) {
 	svc.stats.Commands.Add(runs)
 	e.stats.Calls.Add(runs)
 	e.stats.Nanos.Add(nanos * runs)
@@ -32,7 +32,7 @@ func (svc *Service) count(e *entry, nanos, runs int64) {
 		if e.Flags&command.Fast != 0 {
 			name = "fast-command" // Redis' names of the events
 		}
-		svc.latency.Note(name, diagnostics.LatencySample{At: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
+		svc.latency.Record(name, diagnostics.LatencySample{At: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
 	}
 }
 
@@ -45,8 +45,8 @@ type tally struct {
 	failed int64
 }
 
-// accountWrite counts one write of an applied batch. endTally must be called after the last one.
-func (l *loop) accountWrite(s *Session, op *sm.LocalOp, failed bool) {
+// recordWrite counts one write of an applied batch. endTally must be called after the last one.
+func (l *loop) recordWrite(s *Session, op *sm.LocalOp, failed bool) {
 	t := &l.tally
 	if op.Spec != t.spec {
 		l.endTally()
@@ -56,7 +56,7 @@ func (l *loop) accountWrite(s *Session, op *sm.LocalOp, failed bool) {
 	if failed {
 		t.failed++
 	}
-	if t.entry != nil && l.svc.weighs(&l.svc.stats.Slow, int(t.nanos)) {
+	if t.entry != nil && l.svc.wantsSample(&l.svc.stats.Slow, int(t.nanos)) {
 		s.noteTime(t.entry, op.Args, t.nanos)
 	}
 }
@@ -64,7 +64,7 @@ func (l *loop) accountWrite(s *Session, op *sm.LocalOp, failed bool) {
 // endTally adds the tally to the counters, and empties it.
 func (l *loop) endTally() {
 	if t := &l.tally; t.entry != nil {
-		l.svc.count(t.entry, t.nanos, t.runs)
+		l.svc.countRuns(t.entry, t.nanos, t.runs)
 		t.entry.stats.Failed.Add(t.failed)
 	}
 	l.tally = tally{}
@@ -75,22 +75,22 @@ func secondsOf(n int64) time.Duration { return time.Duration(n) * time.Second }
 // Counts describes the clients of a node at one moment.
 type Counts struct {
 	Connected, Blocked, Paused, Tracking int   // clients
-	Channels, Patterns, ShardChannels    int   // that have subscribers
+	Channels, Patterns, ShardChannels    int   // names that have subscribers
 	Bytes                                int64 // memory of all clients
-	LargeBeside, LargeInApply            int64 // large requests so far
+	LargeInBackground, LargeInApply      int64 // large requests so far
 
 	// These take longer, so they are computed on demand.
 	Buffers func() (input, output int64)       // bytes in the largest buffers
-	Tracked func() (keys, items, prefixes int) // what clients keep in their caches
+	Tracked func() (keys, items, prefixes int) // what clients have in their caches
 	Classes func() []byte                      // the reply of DEBUG CLIENT-EVICTION
 }
 
-// Count returns the present counts. Any goroutine may call it.
+// Count returns the current counts. Any goroutine may call it.
 func (svc *Service) Count() Counts {
 	return Counts{
-		Connected: svc.clients.len(), Blocked: int(svc.waiters.blocked.Load()), Paused: svc.pause.waiting(), Tracking: int(svc.hub.caches.Len()),
+		Connected: svc.clients.len(), Blocked: int(svc.waiters.blocked.Load()), Paused: svc.pause.parkedCount(), Tracking: int(svc.hub.caches.Len()),
 		Channels: svc.hub.len(byChannel), Patterns: svc.hub.len(byPattern), ShardChannels: svc.hub.len(byShard), Bytes: svc.clientMemory.bytes(),
-		LargeBeside: svc.large.Beside.Load(), LargeInApply: svc.large.InApply.Load(),
-		Buffers: svc.clients.largestBuffers, Tracked: svc.hub.caches.Count, Classes: svc.clientMemory.text,
+		LargeInBackground: svc.large.InBackground.Load(), LargeInApply: svc.large.InApply.Load(),
+		Buffers: svc.clients.largestBuffers, Tracked: svc.hub.caches.Count, Classes: svc.clientMemory.debugText,
 	}
 }

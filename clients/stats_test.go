@@ -21,7 +21,7 @@ func TestKeyspaceHits(t *testing.T) {
 		{"INCR n", 0, 0}, {"DEL none", 0, 0}, {"GETSET k v", 1, 0}, {"GETDEL none", 0, 1}, {"GETEX k", 1, 0}, {"WATCH k none", 0, 0},
 		{"DBSIZE", 0, 0}, {"RANDOMKEY", 0, 0},
 	} {
-		c.Say(step.line)
+		c.Run(step.line)
 		hits, misses = hits+step.hits, misses+step.misses
 		if gotHits, gotMisses := c.Field("stats", "keyspace_hits"), c.Field("stats", "keyspace_misses"); gotHits != hits || gotMisses != misses {
 			t.Errorf("%s: %+d hits and %+d misses, want %+d and %+d", step.line, gotHits-hits+step.hits, gotMisses-misses+step.misses, step.hits, step.misses)
@@ -34,7 +34,7 @@ func TestKeyspaceHits(t *testing.T) {
 	}
 }
 
-// TestHitsInPipelines counts a read behind a write, and those of a transaction, once each.
+// TestHitsInPipelines counts a read after a write, and the reads of a transaction, once each.
 func TestHitsInPipelines(t *testing.T) {
 	n := startNode(t)
 	w := n.wire(t)
@@ -66,7 +66,7 @@ func TestResetConsistency(t *testing.T) {
 		stale := func() bool {
 			s := n.clients.all()[0]
 			answer := make(chan bool)
-			s.loop.post(func() { answer <- s.stale })
+			s.loop.post(func() { answer <- s.staleReads })
 			return <-answer
 		}
 		c.Want("PING", "PONG")
@@ -80,8 +80,8 @@ func TestResetConsistency(t *testing.T) {
 	}
 }
 
-// TestAskingIsNoUse: TTL, TYPE and EXISTS do not alter the last access time, and what reads the value does.
-func TestAskingIsNoUse(t *testing.T) {
+// TestMetadataReadsDoNotTouch: TTL, TYPE and EXISTS do not alter the last access time, and what reads the value does.
+func TestMetadataReadsDoNotTouch(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SET k v", "OK")
@@ -91,22 +91,22 @@ func TestAskingIsNoUse(t *testing.T) {
 	n.machine.Space().Store.Access(it.Ref, uint32(view.Now()/1000-1000)<<8) // a second of the clock in the upper 24 bits
 	n.machine.RUnlock()
 	for _, line := range []string{"TTL k", "PTTL k", "EXPIRETIME k", "TYPE k", "EXISTS k", "OBJECT ENCODING k"} {
-		c.Say(line)
-		if got := c.Say("OBJECT IDLETIME k"); len(got) < len("(integer) 1000") {
+		c.Run(line)
+		if got := c.Run("OBJECT IDLETIME k"); len(got) < len("(integer) 1000") {
 			t.Errorf("after %s the key is idle for %s s, want 1000", line, got)
 		}
 	}
-	c.Say("GET k")
+	c.Run("GET k")
 	c.Want("OBJECT IDLETIME k", "(integer) 0")
 }
 
-// TestErrorsAreCountedOnce, be they in front of others' replies or behind them, and not where they are one of a transaction's replies.
+// TestErrorsAreCountedOnce: an error is counted once, whether it comes before or after other replies, and not at all inside a transaction's reply.
 func TestErrorsAreCountedOnce(t *testing.T) {
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
 	w.Append("SETRANGE", "big", "2000000", "x")
 	w.Send("NOSUCH")
-	w.Hears(": 2000001", "- ERR unknown command 'NOSUCH', with args beginning with: ")
+	w.Expect(": 2000001", "- ERR unknown command 'NOSUCH', with args beginning with: ")
 	c.Contains("INFO errorstats", "errorstat_ERR:count=1\r")
 	for _, line := range []string{"MULTI", "GET big", "INCR big"} {
 		w.Append(strings.Fields(line)...)

@@ -16,15 +16,15 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// pipe is a connection as the server has it, and its client's end.
+// pipe returns the server's and the client's end of a connection.
 func pipe(t *testing.T) (server, client net.Conn) {
 	server, client = net.Pipe()
-	client.SetDeadline(time.Now().Add(talk.Patience))
+	client.SetDeadline(time.Now().Add(talk.Timeout))
 	t.Cleanup(func() { client.Close() })
 	return server, client
 }
 
-// TestStreamCountsWhatItSends: what the client has not taken is buffered, wherever it is; and nothing is any more when it has gone.
+// TestStreamCountsWhatItSends: all bytes that the client has not read count as buffered, and none do after it has disconnected.
 func TestStreamCountsWhatItSends(t *testing.T) {
 	const bytes = 5 * streamWriteBytes
 	server, client := pipe(t)
@@ -44,15 +44,15 @@ func TestStreamCountsWhatItSends(t *testing.T) {
 	}
 }
 
-// hasty is a connection whose deadlines for both directions come at once.
-type hasty struct{ net.Conn }
+// expiredDeadlineConn is a connection whose deadlines expire at once.
+type expiredDeadlineConn struct{ net.Conn }
 
-func (c hasty) SetDeadline(time.Time) error { return c.Conn.SetDeadline(time.Now()) }
+func (c expiredDeadlineConn) SetDeadline(time.Time) error { return c.Conn.SetDeadline(time.Now()) }
 
-// TestStrangerWithoutHello: a stranger that is turned away, and does not even begin with TLS, keeps no connection.
-func TestStrangerWithoutHello(t *testing.T) {
+// TestRefusedClientWithoutHandshake: a refused client that never starts the TLS handshake keeps no connection.
+func TestRefusedClientWithoutHandshake(t *testing.T) {
 	server, client := pipe(t)
-	s := newStreamConn(tls.Server(hasty{server}, &tls.Config{}), overTLS, "")
+	s := newStreamConn(tls.Server(expiredDeadlineConn{server}, &tls.Config{}), overTLS, "")
 	s.Write([]byte("-ERR max number of clients reached\r\n"))
 	s.Close()
 	if _, err := client.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
@@ -60,8 +60,8 @@ func TestStrangerWithoutHello(t *testing.T) {
 	}
 }
 
-// TestTLSBesideABusyClient: reads and writes go on while there is always something else to do for others.
-func TestTLSBesideABusyClient(t *testing.T) {
+// TestTLSWithABusyClient: reads and writes go on while there is always something else to do for others.
+func TestTLSWithABusyClient(t *testing.T) {
 	n, dial := startSecure(t)
 	l := n.loops[len(n.loops)-1]
 	var ended atomic.Bool
@@ -79,7 +79,7 @@ func TestTLSBesideABusyClient(t *testing.T) {
 	}
 	defer c.Close()
 	w := wire.New(c)
-	w.Deadline(time.Now().Add(talk.Patience))
+	w.Deadline(time.Now().Add(talk.Timeout))
 	for _, command := range []string{"GET", "INCR"} {
 		if _, err := w.Do(command, "a"); err != nil {
 			t.Fatalf("%s: %v", command, err)

@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// This file makes the table of commands, and finds a command in it. The table does not change after New, so any goroutine may read it.
+// This file builds the command table, and looks up commands in it. The table does not change after New, so any goroutine may read it.
 
 type (
 	sessionCommand = declare.Command[*Session]
@@ -31,23 +31,23 @@ func ownCommands() []sessionCommand {
 // entry is one command as this server runs it.
 type entry struct {
 	*command.Spec
-	name  string // lower case; "config|set" for a subcommand
-	id    int    // its number in permissions
-	run   run    // of a session command
-	sub   []*entry
-	stats *diagnostics.CommandStats
-	kind  uint64 // one bit, shared with few other commands: see window
-	large large.Kind
+	name    string // lower case; "config|set" for a subcommand
+	id      int    // the command's number in ACL permissions
+	run     run    // handler of a session command
+	sub     []*entry
+	stats   *diagnostics.CommandStats
+	kindBit uint64 // one bit, shared with few other commands: see window
+	large   large.Kind
 
 	// A command may have several forms, which depend on its arguments; see form. The fields are nil if it does not have that form.
-	reading *entry // stores nothing, such as SORT without STORE: see command.Spec.Stores
-	waiting *entry // a read that waits: XREAD with BLOCK. Only this form has waits
-	waits   bool
-	quiets  *entry // runs a script that is declared to write nothing, and is not stored yet. Only this form is quiet
-	quiet   bool
-	changes *entry // a command on streams that reads the log of changes: see changes.go
+	readForm         *entry // stores nothing, such as SORT without STORE: see command.Spec.WritesIf
+	blockingForm     *entry // a read that blocks: XREAD with BLOCK. Only this form has isBlockingRead
+	isBlockingRead   bool
+	noWritesForm     *entry // runs a no-writes script that is not stored yet. Only this form has declaresNoWrites
+	declaresNoWrites bool
+	feedForm         *entry // a stream command that reads the change feed: see changes.go
 
-	original []byte // the command's name in the log, if rename-command has given it another one; else nil
+	originalName []byte // the command's name in the log, if rename-command has given it another one; else nil
 }
 
 // bind makes the table and the entries of all commands on keys and of the session. A container may have subcommands of both kinds.
@@ -73,20 +73,20 @@ func bind(families [][]command.Spec, declared [][]sessionCommand) (*command.Tabl
 }
 
 func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *entry {
-	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kind: kind, large: large.KindOf(spec)}
-	if r := spec.Reading(); r != nil {
-		e.reading = &entry{Spec: r, name: name, stats: e.stats, kind: kind}
+	e := &entry{Spec: spec, name: name, stats: &diagnostics.CommandStats{Name: name}, kindBit: kind, large: large.KindOf(spec)}
+	if r := spec.ReadVariant(); r != nil {
+		e.readForm = &entry{Spec: r, name: name, stats: e.stats, kindBit: kind}
 	}
 	if spec.Read != nil && spec.Write == nil && spec.Flags&command.Blocking != 0 {
-		e.waiting = &entry{Spec: spec, name: name, stats: e.stats, kind: kind, waits: true}
+		e.blockingForm = &entry{Spec: spec, name: name, stats: e.stats, kindBit: kind, isBlockingRead: true}
 	}
-	if spec.Quiet != nil {
-		e.quiets = &entry{Spec: spec, name: name, stats: e.stats, kind: kind, quiet: true}
+	if spec.RunNoWrites != nil {
+		e.noWritesForm = &entry{Spec: spec, name: name, stats: e.stats, kindBit: kind, declaresNoWrites: true}
 	}
 	if c != nil {
 		e.run = c.Run
 	}
-	e.changes = changesForm(spec, e)
+	e.feedForm = feedForm(spec, e)
 	for i := range spec.Sub {
 		sub := &spec.Sub[i]
 		child := newEntry(sub, name+"|"+strings.ToLower(sub.Name), kind, nil)
@@ -107,8 +107,8 @@ func bySpec(entries map[string]*entry) map[*command.Spec]*entry {
 	var add func(e *entry)
 	add = func(e *entry) {
 		m[e.Spec] = e
-		if e.reading != nil {
-			m[e.reading.Spec] = e
+		if e.readForm != nil {
+			m[e.readForm.Spec] = e
 		}
 		for _, sub := range e.sub {
 			add(sub)
@@ -125,7 +125,7 @@ func numberCommands(c *acl.Commands, entries map[string]*entry) {
 	var number func(e *entry)
 	number = func(e *entry) {
 		e.id, _ = c.ID(e.name)
-		for _, form := range []*entry{e.reading, e.quiets, e.waiting, e.changes} {
+		for _, form := range []*entry{e.readForm, e.noWritesForm, e.blockingForm, e.feedForm} {
 			if form != nil {
 				form.id = e.id
 			}
@@ -143,14 +143,14 @@ func numberCommands(c *acl.Commands, entries map[string]*entry) {
 
 // form returns the form of the command that args ask for.
 func (e *entry) form(args [][]byte) *entry {
-	if e.changes != nil && e.ofChanges(args) {
-		return e.changes
+	if e.feedForm != nil && e.namesFeed(args) {
+		return e.feedForm
 	}
-	if e.waiting != nil && e.Waits(args) {
-		return e.waiting
+	if e.blockingForm != nil && e.Blocks(args) {
+		return e.blockingForm
 	}
-	if e.reading != nil && e.ReadsOnly(args) {
-		return e.reading
+	if e.readForm != nil && e.ReadsOnly(args) {
+		return e.readForm
 	}
 	return e
 }
@@ -178,13 +178,13 @@ func (svc *Service) lookup(e *entry, args [][]byte) (*entry, resp.Value) {
 	}
 	if len(e.sub) > 0 && len(args) > 1 {
 		for _, sub := range e.sub {
-			if argv.Is(args[1], sub.Name) { // as apply finds it: an entry that it does not know stops every member
+			if argv.Is(args[1], sub.Name) { // matches as apply does: an entry that apply does not recognize stops every member
 				e = sub
 				if !e.Arity.Allows(len(args)) {
 					e.stats.Rejected.Add(1)
 					return nil, command.WrongArity(e.name)
 				}
-				return svc.inForce(e)
+				return svc.checkSupported(e)
 			}
 		}
 		if e.run == nil && e.Read == nil && e.Write == nil {
@@ -195,17 +195,17 @@ func (svc *Service) lookup(e *entry, args [][]byte) (*entry, resp.Value) {
 		e.stats.Rejected.Add(1)
 		return nil, command.WrongArity(e.name)
 	}
-	return svc.inForce(e)
+	return svc.checkSupported(e)
 }
 
-// inForce returns e, or an error if some members may be of a version without that command.
-func (svc *Service) inForce(e *entry) (*entry, resp.Value) {
-	if e.Needs != 0 && uint64(e.Needs) > svc.machine.Semantics() {
+// checkSupported returns e, or an error if some members may run a version without that command.
+func (svc *Service) checkSupported(e *entry) (*entry, resp.Value) {
+	if e.SemanticsMin != 0 && uint64(e.SemanticsMin) > svc.machine.Semantics() {
 		e.stats.Rejected.Add(1)
 		if svc.node.Loading.Load() { // the rest of the log may raise the version
 			return nil, members.LoadingReply
 		}
-		return nil, command.NotInForce(e.name)
+		return nil, command.NotEnabled(e.name)
 	}
 	return e, resp.None
 }

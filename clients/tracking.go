@@ -13,40 +13,40 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// CLIENT TRACKING: a client caches the values that it reads, and this node tells it when one of their keys has changed.
+// CLIENT TRACKING: a client caches the values that it reads, and this node notifies it when one of their keys changes.
 //
-//	client   GET k -- the value is read and k is remembered, with the store's lock held for both -- reply
-//	apply                                                    SET k, from any node: k is forgotten -- committed -- post --^ invalidate k
+//	client   GET k -- read and remember k, both under the store's lock -- reply         invalidate k
+//	apply                             SET k from any node: forget k -- committed -- post --^
 //
-// So a write to k is either applied before the read, or finds that the client has read k. Each node applies all writes, so it needs no news from other nodes.
+// So a write to k is either applied before the read, or finds that the client has read k. Each node applies all writes, so it needs no notifications from other nodes.
 //
-// tracking_order.go decides where the message goes among the client's replies.
+// tracking_order.go decides where the invalidation goes among the client's replies.
 
 // caches knows which keys the clients of this node have in their caches.
 type caches struct {
 	interest.Caches[*Session]
-	sure atomic.Int64 // monotonic nanoseconds; when a quorum last confirmed that this node is not cut off: see emptyLonelyCaches
+	quorumSeenAt atomic.Int64 // monotonic nanoseconds; when a quorum last confirmed that this node is not cut off: see flushCachesIfCutOff
 }
 
 // cache describes a client's cache, from CLIENT TRACKING ON to OFF. Only the client's loop uses the fields below Cache.
 type cache struct {
 	*interest.Cache[*Session]
-	opt      opting
-	next     choice
-	redirect uint64 // id of the client that gets the messages instead; 0: this client gets them
-	broken   bool   // the client named by redirect is gone, and this client has been told
+	opt          optMode
+	nextChoice   cachingChoice
+	redirect     uint64 // id of the client that gets the messages instead; 0: this client gets them
+	redirectGone bool   // the client named by redirect is gone, and this client has been notified
 }
 
 // remember notes the keys of a command whose reply the client caches. No write may be applied between the read and this call. So callers hold the store's lock for
 // both, or call remember first.
 func (c *caches) remember(own *cache, spec *command.Spec, args [][]byte) {
-	var room [8]int
-	c.Remember(own.Cache, args, spec.Keys.Positions(room[:0], args))
+	var buf [8]int
+	c.Remember(own.Cache, args, spec.Keys.Positions(buf[:0], args))
 }
 
 // readsByScript reports whether a command runs a read-only script, as EVAL_RO does.
 func readsByScript(spec *command.Spec) bool {
-	return spec.Read != nil && spec.ACL&acl.Scripting != 0 && spec.Keys.Counted > 0
+	return spec.Read != nil && spec.ACL&acl.Scripting != 0 && spec.Keys.NumKeysAt > 0
 }
 
 // trackedScript returns a copy of spec that also remembers the script's keys for a client's cache. It does so before the script runs, since the store's lock may be
@@ -55,12 +55,12 @@ func (svc *Service) trackedScript(own *cache, spec *command.Spec) *command.Spec 
 	tracked := *spec
 	tracked.Read = func(call *command.ReadCall) (resp.Value, error) {
 		c := &svc.hub.caches
-		fresh := c.Fresh(own.Cache, call.From(0), spec.Keys.Positions(nil, call.From(0)))
+		fresh := c.Untracked(own.Cache, call.From(0), spec.Keys.Positions(nil, call.From(0)))
 		c.remember(own, spec, call.From(0))
 		v, err := spec.Read(call)
-		looked := call.View.TakeLookups()
-		svc.machine.Lookups.Add(looked)
-		if looked == (keyspace.Lookups{}) && call.View.Need() == 0 {
+		lookups := call.View.TakeLookups()
+		svc.machine.Lookups.Add(lookups)
+		if lookups == (keyspace.Lookups{}) && call.View.Need() == 0 {
 			c.Forget(own.Cache, fresh)
 		}
 		return v, err
@@ -69,9 +69,9 @@ func (svc *Service) trackedScript(own *cache, spec *command.Spec) *command.Spec 
 }
 
 // limitCaches sets tracking-table-max-keys, and drops the keys beyond that limit: some at once, the rest on the pool.
-func (svc *Service) limitCaches(most int64) {
+func (svc *Service) limitCaches(limit int64) {
 	c := &svc.hub.caches
-	c.Limit(most)
+	c.Limit(limit)
 	if c.Shrink() {
 		svc.pool.Run(func() {
 			for c.Shrink() {
@@ -80,26 +80,25 @@ func (svc *Service) limitCaches(most int64) {
 	}
 }
 
-// doubtMax is how long this node may go without an answer from a quorum before its clients have to empty their caches. It is longer than an election takes.
-const doubtMax = 3 * time.Second
+// quorumSilenceMax is how long this node may go without a response from a quorum before its clients have to flush their caches. It is longer than an election takes.
+const quorumSilenceMax = 3 * time.Second
 
-// emptyLonelyCaches tells the clients to empty their caches if no quorum has answered this node for doubtMax: other nodes may take writes that do not reach it. It is
-// called once a second, and asks a quorum each time.
-func (svc *Service) emptyLonelyCaches() {
+// flushCachesIfCutOff tells the clients to flush their caches if no quorum has responded to this node for quorumSilenceMax: other nodes may accept writes that do not reach it. It is called once a second, and contacts a quorum each time.
+func (svc *Service) flushCachesIfCutOff() {
 	c, now := &svc.hub.caches, svc.mono()
 	if !c.Any() {
-		c.sure.Store(now)
+		c.quorumSeenAt.Store(now)
 		return
 	}
-	if now-c.sure.Load() > int64(doubtMax) {
-		c.Emptied()
+	if now-c.quorumSeenAt.Load() > int64(quorumSilenceMax) {
+		c.InvalidateAll()
 		svc.posts.notifyNow()
-		c.sure.Store(now)
-		svc.log.Warn("clients are told to drop what they keep in their caches: no quorum answers, so this node may lack writes")
+		c.quorumSeenAt.Store(now)
+		svc.log.Warn("invalidating all client-side caches: no quorum is reachable, so this node may have missed writes")
 	}
 	svc.replica.ReadIndex(func(err error) {
 		if err == nil {
-			c.sure.Store(max(now, c.sure.Load()))
+			c.quorumSeenAt.Store(max(now, c.quorumSeenAt.Load()))
 		}
 	})
 }
@@ -107,70 +106,70 @@ func (svc *Service) emptyLonelyCaches() {
 // invalidationChannel is the channel on which RESP2 clients receive the messages about changed keys.
 const invalidationChannel = "__redis__:invalidate"
 
-// opting says which reads are remembered.
-type opting uint8
+// optMode says which reads are remembered.
+type optMode uint8
 
 const (
-	optNone opting = iota // all
-	optIn                 // those after CLIENT CACHING YES
-	optOut                // all but those after CLIENT CACHING NO
+	optNone optMode = iota // all
+	optIn                  // those after CLIENT CACHING YES
+	optOut                 // all but those after CLIENT CACHING NO
 )
 
-// choice is the argument of CLIENT CACHING. It holds for the next command, or for the transaction that begins with it.
-type choice uint8
+// cachingChoice is the argument of CLIENT CACHING. It holds for the next command, or for the transaction that begins with it.
+type cachingChoice uint8
 
 const (
-	choseNothing choice = iota
-	choseYes
-	choseNo
+	cachingUnset cachingChoice = iota
+	cachingYes
+	cachingNo
 )
 
-// keeps returns the session's cache if the keys that the next command reads are to be remembered, else nil.
-func (s *Session) keeps() *cache {
+// trackingCache returns the session's cache if the keys that the next command reads are to be remembered, else nil.
+func (s *Session) trackingCache() *cache {
 	c := s.cache
-	if c == nil || c.Broadcast() || c.opt == optIn && c.next != choseYes || c.opt == optOut && c.next == choseNo {
+	if c == nil || c.Broadcast() || c.opt == optIn && c.nextChoice != cachingYes || c.opt == optOut && c.nextChoice == cachingNo {
 		return nil
 	}
 	return c
 }
 
-// keepsOp makes apply remember the keys that an op reads, if the session's cache needs them: see keeps.
-func (s *Session) keepsOp(op *sm.LocalOp) {
-	if c := s.keeps(); c != nil {
+// trackOp makes apply remember the keys that an op reads, if the session's cache needs them: see trackingCache.
+func (s *Session) trackOp(op *sm.LocalOp) {
+	if c := s.trackingCache(); c != nil {
 		op.Cache = c
 	}
 }
 
-// hasRun is called after each command, and ends the effect of CLIENT CACHING. Commands of CLIENT do not end it, and in a transaction it lasts to the end.
-func (c *cache) hasRun(name []byte) {
-	if c.next != choseNothing && c.Owner.multi == nil && c.Owner.exec == nil && !argv.Is(name, "CLIENT") {
-		c.next = choseNothing
+// afterCommand is called after each command, and ends the effect of CLIENT CACHING. Commands of CLIENT do not end it, and in a transaction it lasts to the end.
+func (c *cache) afterCommand(name []byte) {
+	if c.nextChoice != cachingUnset && c.Owner.multi == nil && c.Owner.exec == nil && !argv.Is(name, "CLIENT") {
+		c.nextChoice = cachingUnset
 	}
 }
 
-// endCache ends CLIENT TRACKING for the session, and forgets which keys the client has read.
-func (s *Session) endCache() {
+// stopTracking ends CLIENT TRACKING for the session, and forgets which keys the client has read.
+func (s *Session) stopTracking() {
 	if s.cache != nil {
 		s.svc.hub.caches.Leave(s.cache.Cache)
 		s.cache = nil
-		s.setFlag(flagTracking|flagBroadcast|flagBroken, false)
+		s.setFlag(flagTracking|flagBroadcast|flagRedirectBroken, false)
 		s.info.redirect.Store(-1)
 	}
 }
 
-// announce sends the message to the client, or to the client that it has named by REDIRECT.
-func (s *Session) announce(n interest.Notice[*Session]) {
+// routeInvalidation sends an invalidation to the client, or to the client that it named with REDIRECT.
+func (s *Session) routeInvalidation(n interest.Notice[*Session]) {
 	c := s.cache
 	if c == nil || c.Cache != n.To {
 		return
 	}
 	if n.Keys != nil {
-		if n.Keys = s.known(n.Keys); len(n.Keys) == 0 {
+		if n.Keys = s.visibleKeys(n.Keys); len(n.Keys) == 0 {
 			return
 		}
 	}
 	if c.redirect == 0 {
-		s.hearInvalid(n.Keys, false)
+		s.sendInvalidation(n.Keys, false)
 		return
 	}
 	other := s.svc.clients.find(c.redirect)
@@ -179,21 +178,19 @@ func (s *Session) announce(n interest.Notice[*Session]) {
 		return
 	}
 	if other.loop == s.loop {
-		other.hearInvalid(n.Keys, true)
+		other.sendInvalidation(n.Keys, true)
 		return
 	}
-	other.loop.post(func() { other.hearInvalid(n.Keys, true) })
+	other.loop.post(func() { other.sendInvalidation(n.Keys, true) })
 }
 
-// hearInvalid sends the client a message that keys have changed; nil stands for all keys. ofOther says that the message was redirected to this client. A RESP2 client
-// gets only redirected messages, and only while it is subscribed, since otherwise it would take them for replies. A client that does not read its output gets no
-// messages. When it reads again, hearMissed tells it to empty its cache.
-func (s *Session) hearInvalid(keys []string, ofOther bool) {
+// sendInvalidation tells the client that keys have changed; nil stands for all keys. redirected means that the message is on behalf of another client. A RESP2 client gets only redirected messages, and only while it is subscribed, because otherwise it would mistake them for replies. A client that does not read its output gets no messages. When it reads again, flushCacheIfMissed tells it to flush its cache.
+func (s *Session) sendInvalidation(keys []string, redirected bool) {
 	if s.closed {
 		return
 	}
-	if s.unsent.held {
-		s.unsent.missed = s.unsent.missed || ofOther || s.proto == resp.RESP3
+	if s.output.throttled {
+		s.output.missedInvalidation = s.output.missedInvalidation || redirected || s.proto == resp.RESP3
 		return
 	}
 	list := resp.Null()
@@ -206,26 +203,26 @@ func (s *Session) hearInvalid(keys []string, ofOther bool) {
 	}
 	switch {
 	case s.proto == resp.RESP3:
-		s.tell(resp.Push(resp.BulkString("invalidate"), list).Append(nil, s.proto))
-	case ofOther && s.listens():
-		s.tell(resp.Push(resp.BulkString("message"), resp.BulkString(invalidationChannel), list).Append(nil, s.proto))
+		s.sendMessage(resp.Push(resp.BulkString("invalidate"), list).Append(nil, s.proto))
+	case redirected && s.isSubscriber():
+		s.sendMessage(resp.Push(resp.BulkString("message"), resp.BulkString(invalidationChannel), list).Append(nil, s.proto))
 	}
 }
 
-// hearMissed tells the client to empty its cache, if messages were left out while it did not read its output.
-func (s *Session) hearMissed() {
-	if s.unsent.missed {
-		s.unsent.missed = false
-		s.loop.post(func() { s.hearInvalid(nil, true) })
+// flushCacheIfMissed tells the client to flush its cache, if invalidations were dropped while it was not reading its output.
+func (s *Session) flushCacheIfMissed() {
+	if s.output.missedInvalidation {
+		s.output.missedInvalidation = false
+		s.loop.post(func() { s.sendInvalidation(nil, true) })
 	}
 }
 
 // redirectBroken tells the client that the receiver of its messages is gone, so that no changes are reported any more.
 func (s *Session) redirectBroken() {
 	c := s.cache
-	c.broken = true
-	s.setFlag(flagBroken, true)
+	c.redirectGone = true
+	s.setFlag(flagRedirectBroken, true)
 	if s.proto == resp.RESP3 {
-		s.tell(resp.Push(resp.BulkString("tracking-redir-broken"), resp.Int(int64(c.redirect))).Append(nil, s.proto))
+		s.sendMessage(resp.Push(resp.BulkString("tracking-redir-broken"), resp.Int(int64(c.redirect))).Append(nil, s.proto))
 	}
 }

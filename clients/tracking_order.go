@@ -7,12 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// An invalidation must come after the replies that may have the old value. It must also leave in the
-// same write to the socket as the reply to the client's own write, as it does in Redis. Otherwise a
-// client gets the reply to its SET, reads its cache, and finds the old value.
+// An invalidation must come after the replies that may contain the old value. It must also be sent in the same socket write as the reply to the client's own write, as it is in Redis. Otherwise a client gets the reply to its SET, reads its cache, and finds the old value.
 //
-// So once apply has made an invalidation, the replies of that commit are collected. Each loop then
-// gets its replies and its invalidations as one event, and writes to the sockets when the event ends.
+// So once apply has produced an invalidation, the replies of that commit are collected. Each loop then gets its replies and its invalidations as one event, and writes to the sockets when the event ends.
 
 // commitPosts orders what the loops get from apply. Any goroutine may use it.
 type commitPosts struct {
@@ -70,7 +67,7 @@ func (p *commitPosts) notifyNow() {
 	}
 }
 
-// deliver passes a decided batch to the loops whose sessions wait for it.
+// deliver passes a completed batch to the loops whose sessions wait for it.
 func (p *commitPosts) deliver(d *delivery, loops []*loop) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -112,26 +109,26 @@ func (p *commitPosts) postCollected() {
 // has made are delivered by now, but those of reads on the pool and of XREAD BLOCK may not be.
 // withReplies says that the same event has delivered replies to writes.
 func (s *Session) invalidate(n interest.Notice[*Session], withReplies bool) {
-	readsBlocked := s.blocked != nil && s.blocked.reads
-	if (readsBlocked || len(s.again) > 0) && withReplies && s.dirty && len(s.out) > 0 && !s.subs.behind {
-		s.announce(n) // the reply to the client's own write leaves now, before that of the read
+	readsBlocked := s.blocked != nil && s.blocked.readOnly
+	if (readsBlocked || len(s.deferredReads) > 0) && withReplies && s.dirty && len(s.out) > 0 && !s.subs.deferMessages {
+		s.routeInvalidation(n) // the reply to the client's own write is sent now, before the reply to the read
 	}
 	if readsBlocked {
-		s.loop.post(func() { s.invalidateBehindReads(n) }) // see waiter.hasLooked
+		s.loop.post(func() { s.invalidateAfterReads(n) }) // see waiter.readDone
 		return
 	}
-	s.invalidateBehindReads(n)
+	s.invalidateAfterReads(n)
 }
 
-func (s *Session) invalidateBehindReads(n interest.Notice[*Session]) {
+func (s *Session) invalidateAfterReads(n interest.Notice[*Session]) {
 	switch {
 	case s.cache == nil || s.cache.Cache != n.To: // tracking has ended, or was started again
-	case len(s.again) > 0:
-		s.answerAgain(readOp{s: s, ready: true, then: func(resp.Value) bool {
-			s.announce(n)
+	case len(s.deferredReads) > 0:
+		s.appendDeferred(readOp{s: s, ready: true, onReply: func(resp.Value) bool {
+			s.routeInvalidation(n)
 			return true
 		}})
 	default:
-		s.announce(n)
+		s.routeInvalidation(n)
 	}
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// cachingClient keeps what it reads until it hears that a key has changed, as client libraries do.
+// cachingClient caches what it reads until it gets an invalidation, as client libraries do.
 type cachingClient struct {
 	*wireClient
-	kept map[string]string
+	cached map[string]string
 }
 
 func (n *testNode) caching(t *testing.T, options ...string) *cachingClient {
@@ -26,11 +26,11 @@ func (n *testNode) caching(t *testing.T, options ...string) *cachingClient {
 	c.Send("HELLO", "3")
 	c.Next()
 	c.Send(append([]string{"CLIENT", "TRACKING", "ON"}, options...)...)
-	c.Hears("+ OK")
+	c.Expect("+ OK")
 	return c
 }
 
-// reply is the next one. What comes before it is heard.
+// reply returns the next reply. Invalidations before it are processed.
 func (c *cachingClient) reply() wire.Reply {
 	c.T.Helper()
 	for {
@@ -43,16 +43,15 @@ func (c *cachingClient) reply() wire.Reply {
 		case r.Elems[0].Text != "invalidate":
 			c.T.Fatalf("heard %s", r)
 		case r.Elems[1].Nil:
-			clear(c.kept)
+			clear(c.cached)
 		}
 		for _, key := range r.Elems[1].Elems {
-			delete(c.kept, key.Text)
+			delete(c.cached, key.Text)
 		}
 	}
 }
 
-// reads asks for a key in one of the ways in which a reply comes to be: on the loop, behind writes in a batch, in a transaction, on the pool. The function that it
-// returns takes the replies.
+// reads requests a key through one of the read paths: on the loop, inline in a write batch, in a transaction, or on the pool. The returned function reads the replies.
 func (c *cachingClient) reads(way int, key string) (take func() string) {
 	last := func(n int) func() string {
 		return func() string {
@@ -80,15 +79,15 @@ func (c *cachingClient) reads(way int, key string) (take func() string) {
 			return c.reply().Elems[1].String()
 		}
 	case 3:
-		c.Append("EVAL_RO", "local v = redis.call('GET', KEYS[1]) for i = 1, 1e5 do end return v", "1", key) // others have their turn before it ends
+		c.Append("EVAL_RO", "local v = redis.call('GET', KEYS[1]) for i = 1, 1e5 do end return v", "1", key) // other clients are served before it finishes
 	default:
 		c.Append("EVAL", "return redis.call('GET', KEYS[1])", "1", key)
 	}
 	return last(1)
 }
 
-// TestCachesAreTold: whatever way a client reads while others write, it keeps no old value: a message that a key has changed comes behind the reply with the value from before.
-func TestCachesAreTold(t *testing.T) {
+// TestCachesAreInvalidated: however a client reads while others write, it caches no stale value: the invalidation arrives after the reply that contained the old value.
+func TestCachesAreInvalidated(t *testing.T) {
 	t.Parallel()
 	rounds := 150
 	if testing.Short() {
@@ -109,7 +108,7 @@ func TestCachesAreTold(t *testing.T) {
 				talk.Until(t, "the client to drop what has changed", func() bool {
 					c.Send("PING")
 					c.reply()
-					for k, v := range c.kept {
+					for k, v := range c.cached {
 						if now, err := writer.Do("GET", k); err != nil || now.String() != v {
 							return false
 						}
@@ -148,16 +147,16 @@ func (c *cachingClient) readSome(rng *rand.Rand) {
 	}
 	c.Send("PING")
 	for i, take := range takes {
-		c.kept[keys[i]] = take()
+		c.cached[keys[i]] = take()
 	}
 	c.reply()
 }
 
-// TestCachesOfOthers: what nobody wrote by a command of its own reaches the caches too.
+// TestCachesOfOthers: changes that no client's command made also invalidate caches.
 func TestCachesOfOthers(t *testing.T) {
 	n := startNode(t)
 	c, w := n.caching(t), n.dial(t)
-	heard := func(want string) {
+	received := func(want string) {
 		t.Helper()
 		if r, err := c.Read(); err != nil || r.String() != want {
 			t.Errorf("heard %s, %v, want %s", r, err, want)
@@ -169,90 +168,90 @@ func TestCachesOfOthers(t *testing.T) {
 	}
 	w.Want("SET a 1 PX 30", "OK")
 	get()
-	heard(`["invalidate" ["a"]]`) // its time is up
+	received(`["invalidate" ["a"]]`) // the key has expired
 	w.Want("SET b 1", "OK")
 	get()
 	w.Want("RENAME b a", "OK")
-	heard(`["invalidate" ["a"]]`)
+	received(`["invalidate" ["a"]]`)
 	get()
 	w.Want("SWAPDB 0 1", "OK")
-	heard(`["invalidate" (nil)]`)
+	received(`["invalidate" (nil)]`)
 	get()
-	n.hub.caches.Emptied() // as a snapshot does
-	heard(`["invalidate" (nil)]`)
-	n.hub.caches.sure.Store(n.mono() - 2*int64(doubtMax))
-	n.emptyLonelyCaches() // no quorum has answered for long
-	heard(`["invalidate" (nil)]`)
+	n.hub.caches.InvalidateAll() // as a snapshot does
+	received(`["invalidate" (nil)]`)
+	n.hub.caches.quorumSeenAt.Store(n.mono() - 2*int64(quorumSilenceMax))
+	n.flushCachesIfCutOff() // no quorum has answered for long
+	received(`["invalidate" (nil)]`)
 	n.posts.setApplying(true) // apply is stuck as well
-	n.hub.caches.sure.Store(n.mono() - 2*int64(doubtMax))
-	n.emptyLonelyCaches()
-	heard(`["invalidate" (nil)]`)
+	n.hub.caches.quorumSeenAt.Store(n.mono() - 2*int64(quorumSilenceMax))
+	n.flushCachesIfCutOff()
+	received(`["invalidate" (nil)]`)
 	n.posts.setApplying(false)
 	w.Contains("CLIENT LIST", "flags=t", "redir=0")
 }
 
-// TestSlowCache: a client that does not take what it is sent costs no more memory with each key that changes, and drops all that it keeps when it goes on.
+// TestSlowCache: a client that does not read uses no more memory with each changed key, and flushes its cache when it resumes.
 func TestSlowCache(t *testing.T) {
 	n := startNode(t)
 	c := n.caching(t, "BCAST")
-	c.kept["k"] = "old"
+	c.cached["k"] = "old"
 	const messages = 2 * unsentMax >> 20
 	all, long := &n.hub.caches, strings.Repeat("x", 1<<20)
 	for range messages {
 		all.Changed([]mvcc.Change{{Kind: mvcc.ChangePut, Key: []byte(long)}}, nil, 0)
-		all.Tell()
+		all.SendNotices()
 	}
-	heard := 0
-	for len(c.kept) > 0 {
+	received := 0
+	for len(c.cached) > 0 {
 		r, err := c.Read()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if heard++; r.Elems[1].Nil {
-			clear(c.kept)
+		if received++; r.Elems[1].Nil {
+			clear(c.cached)
 		}
 	}
-	if heard >= messages {
-		t.Errorf("%d messages waited for the client", heard)
+	if received >= messages {
+		t.Errorf("%d messages waited for the client", received)
 	}
 }
 
-// TestMissedMessages: a client is told to drop all that it keeps only if it has missed a message that was meant for it.
+// TestMissedMessages: a client is told to flush its cache only if it has missed an invalidation that was meant for it.
 func TestMissedMessages(t *testing.T) {
 	for _, c := range []struct {
 		proto         resp.Protocol
 		ofOther, want bool
 	}{{resp.RESP2, false, false}, {resp.RESP2, true, true}, {resp.RESP3, false, true}} {
 		s := &Session{proto: c.proto}
-		s.unsent.held = true
-		if s.hearInvalid(nil, c.ofOther); s.unsent.missed != c.want {
-			t.Errorf("RESP%d, redirected %t: missed %t", c.proto, c.ofOther, s.unsent.missed)
+		s.output.throttled = true
+		if s.sendInvalidation(nil, c.ofOther); s.output.missedInvalidation != c.want {
+			t.Errorf("RESP%d, redirected %t: missed %t", c.proto, c.ofOther, s.output.missedInvalidation)
 		}
 	}
 }
 
-// TestCachesAreBounded: a key beyond tracking-table-max-keys is dropped, and its client told.
+// TestCachesAreBounded: a key beyond tracking-table-max-keys is dropped, and its client is notified.
 func TestCachesAreBounded(t *testing.T) {
-	const most = 100
-	n := startNode(t, "--tracking-table-max-keys", strconv.Itoa(most))
+	const limit = 100
+	n := startNode(t, "--tracking-table-max-keys", strconv.Itoa(limit))
 	c, w := n.caching(t), n.dial(t)
-	for i := range 3 * most {
+	for i := range 3 * limit {
 		key := fmt.Sprint(i)
 		c.Send("GET", key)
-		c.kept[key] = c.reply().String()
+		c.cached[key] = c.reply().String()
 	}
 	until := func(keys int) {
 		t.Helper()
 		talk.Until(t, fmt.Sprint("the client to keep ", keys), func() bool {
 			c.Send("PING")
 			c.reply()
-			return len(c.kept) == keys
+			return len(c.cached) == keys
 		})
 		if got := w.Field("stats", "tracking_total_keys"); got != int64(keys) {
 			t.Errorf("tracking_total_keys is %d, want %d", got, keys)
 		}
 	}
-	until(most)
+	until(limit)
 	w.Want("CONFIG SET tracking-table-max-keys 7", "OK")
 	until(7)
 	c.Send("CLIENT", "TRACKING", "OFF")
@@ -277,8 +276,8 @@ func TestManyPrefixes(t *testing.T) {
 	c.gets("OK")
 }
 
-// told returns the keys that the client hears of until a later write of its own is answered.
-func (c *cachingClient) told() (keys string) {
+// invalidated returns the keys that are invalidated until a later write of the client is answered.
+func (c *cachingClient) invalidated() (keys string) {
 	c.T.Helper()
 	for range 2 { // a message may wait for the reply to a pending write
 		c.Send("SET", "unrelated", "v")
@@ -292,20 +291,20 @@ func (c *cachingClient) told() (keys string) {
 	return keys
 }
 
-// TestNoLoopHearsOfExpiry: a key that the client's own command finds expired was not changed by that client.
-func TestNoLoopHearsOfExpiry(t *testing.T) {
+// TestNoLoopIsNotifiedOfExpiry: a key that the client's own command finds expired was not changed by that client.
+func TestNoLoopIsNotifiedOfExpiry(t *testing.T) {
 	n := startNode(t)
 	c, w := n.caching(t, "NOLOOP"), n.dial(t)
 	w.Want("DEBUG SET-ACTIVE-EXPIRE 0", "OK")
 	c.lines("SET a 1 PX 20", "GET a")
 	c.reply()
-	c.kept["a"] = c.reply().String()
+	c.cached["a"] = c.reply().String()
 	due := n.clock.Estimate() + 25
 	talk.Until(t, "it is due", func() bool { return n.clock.Estimate() > due })
 	c.lines("INCR a")
 	c.reply()
-	if told := c.told(); len(c.kept) > 0 && told != `["a"]` {
-		t.Errorf("the client heard of %q, and keeps the expired key", told)
+	if keys := c.invalidated(); len(c.cached) > 0 && keys != `["a"]` {
+		t.Errorf("the client heard of %q, and keeps the expired key", keys)
 	}
 }
 
@@ -315,24 +314,24 @@ func TestCachingCoversATransaction(t *testing.T) {
 	c.lines("CLIENT CACHING YES", "MULTI", "GET a", "GET b", "EXEC", "GET c")
 	c.gets("OK", "OK", "QUEUED", "QUEUED", "nil", "nil")
 	n.dial(t).Want("MSET a 1 b 1 c 1", "OK")
-	if got := c.told(); got != `["a"]["b"]` {
+	if got := c.invalidated(); got != `["a"]["b"]` {
 		t.Errorf("the client heard of %s, want a and b", got)
 	}
 }
 
-// TestReadsBehindOwnWrites: a client hears of its own write only if it read the key before, and of a later write of others if it read the key last.
-func TestReadsBehindOwnWrites(t *testing.T) {
-	t.Run("in apply", func(t *testing.T) { testReadsBehindOwnWrites(t, startNode(t)) })
+// TestReadsAfterOwnWrites: a client is notified of its own write only if it read the key before, and of another client's later write if it read the key last.
+func TestReadsAfterOwnWrites(t *testing.T) {
+	t.Run("in apply", func(t *testing.T) { testReadsAfterOwnWrites(t, startNode(t)) })
 	t.Run("in the background", func(t *testing.T) {
-		n := startForking(t)
-		testReadsBehindOwnWrites(t, n)
-		if n.large.Beside.Load() == 0 {
+		n := startWithLowThreshold(t)
+		testReadsAfterOwnWrites(t, n)
+		if n.large.InBackground.Load() == 0 {
 			t.Error("no request ran in the background")
 		}
 	})
 }
 
-func testReadsBehindOwnWrites(t *testing.T, n *testNode) {
+func testReadsAfterOwnWrites(t *testing.T, n *testNode) {
 	w := n.dial(t)
 	w.Want("ACL SETUSER u on nopass ~* +@all -del", "OK")
 	const k = `["k"]`
@@ -348,9 +347,9 @@ func testReadsBehindOwnWrites(t *testing.T, n *testNode) {
 			for range lines {
 				c.reply()
 			}
-			own := c.told()
-			w.Say("INCR k")
-			if later := c.told(); own != x.own || later != x.later {
+			own := c.invalidated()
+			w.Run("INCR k")
+			if later := c.invalidated(); own != x.own || later != x.later {
 				t.Errorf("%q: heard of %q and later of %q, want %q and %q", lines, own, later, x.own, x.later)
 			}
 		}
@@ -370,7 +369,7 @@ func TestInvalidationLeavesWithOwnWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			conn.SetDeadline(time.Now().Add(talk.Patience))
+			conn.SetDeadline(time.Now().Add(talk.Timeout))
 			buffer := make([]byte, 64<<10)
 			exchange := func(request, reply string) (got string) {
 				_, err := conn.Write([]byte(request + "\r\n"))

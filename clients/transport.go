@@ -4,11 +4,11 @@ import "net"
 
 // transport is where a session's replies go. Its methods are called on the session's loop.
 type transport interface {
-	Write(b []byte) (int, error) // takes all of b, buffering what the socket does not; does not keep b
+	Write(b []byte) (int, error) // accepts all of b, buffering what the socket does not; does not retain b
 	Give(piece []byte)           // is Write without a copy: the piece belongs to the transport
-	Buffered() int               // bytes written and not yet taken by the socket
-	Halt(on bool)                // while it is on, nothing more is read of what the client sends
-	Close()                      // what was written before is still sent, if the socket takes it at once
+	Buffered() int               // bytes written and not yet accepted by the socket
+	PauseReading(on bool)        // while on is true, nothing more is read from the client
+	Close()                      // earlier writes are still sent, if the socket accepts them at once
 	Remote() string
 	Local() string
 	Kind() transportKind
@@ -38,8 +38,8 @@ func isLocal(t transport) bool {
 	return err == nil && net.ParseIP(host).IsLoopback()
 }
 
-// tellsTaken reports whether a transport touches its session whenever the socket has taken bytes.
-func tellsTaken(t transport) bool {
-	_, tells := t.(interface{ Taken() })
-	return tells
+// reportsDrained reports whether a transport marks its session dirty whenever the socket has accepted bytes.
+func reportsDrained(t transport) bool {
+	_, ok := t.(interface{ Drained() })
+	return ok
 }

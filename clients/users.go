@@ -16,7 +16,7 @@ import (
 func (svc *Service) newUsers() *accounts.Users {
 	return accounts.New(accounts.Options{
 		Conf: svc.conf, Log: svc.log, Commands: svc.table.ACL(),
-		InForce: svc.usersInForce,
+		Supported: svc.usersSupported,
 		Read: func(f func(*keyspace.Space)) bool {
 			defer svc.machine.RUnlock()
 			open := svc.machine.AwaitRLock()
@@ -25,18 +25,18 @@ func (svc *Service) newUsers() *accounts.Users {
 			}
 			return open
 		},
-		Propose: svc.node.Shards.ProposeUsers,
-		Changed: svc.reviewSessions,
-		Ended:   svc.reachLoops,
+		Propose:     svc.node.Shards.ProposeUsers,
+		Changed:     svc.reviewSessions,
+		AwaitClosed: svc.syncLoops,
 	})
 }
 
-// usersInForce reports whether the group can have users: all members must run a version that supports them.
-func (svc *Service) usersInForce() bool {
+// usersSupported reports whether the group can have users: all members must run a version that supports them.
+func (svc *Service) usersSupported() bool {
 	return svc.machine != nil && svc.machine.Semantics() >= uint64(keyspace.SemanticsOfUsers)
 }
 
-// user returns the account for which the session runs its commands. Any goroutine may ask.
+// user returns the account under which the session runs its commands. Any goroutine may call it.
 func (s *Session) user() *accounts.Account { return s.account.Load() }
 
 // rights returns what the user may do, or nil if the user may do everything.
@@ -44,26 +44,25 @@ func (s *Session) rights() *acl.Rights { return s.account.Load().Rights() }
 
 // logIn makes a the session's user.
 func (s *Session) logIn(a *accounts.Account) {
-	s.authenticated, s.unasked = true, false
+	s.authenticated, s.implicitLogin = true, false
 	s.account.Store(a)
 	s.info.user.Store(&a.Name)
 }
 
 // logOut gives the session the user of a new connection: the default user if that needs no password, otherwise none.
 func (s *Session) logOut() {
-	if s.svc.users.Open() {
-		s.logIn(s.svc.users.Normal())
-		s.unasked = true
+	if s.svc.users.NeedsNoPassword() {
+		s.logIn(s.svc.users.DefaultAccount())
+		s.implicitLogin = true
 		return
 	}
-	s.authenticated, s.unasked = false, false
-	s.account.Store(s.svc.users.Stranger)
+	s.authenticated, s.implicitLogin = false, false
+	s.account.Store(s.svc.users.Unauthenticated)
 	s.info.user.Store(nil)
 }
 
-// reachLoops returns when the loops have run everything that was posted to them before. After a change of users, the sessions that it ends are closed
-// by then.
-func (svc *Service) reachLoops() {
+// syncLoops returns when the loops have run everything that was posted to them earlier. After a change of users, the affected sessions are closed by then.
+func (svc *Service) syncLoops() {
 	done := make(chan struct{}, len(svc.loops))
 	for _, l := range svc.loops {
 		l.post(func() { done <- struct{}{} })
@@ -73,37 +72,36 @@ func (svc *Service) reachLoops() {
 	}
 }
 
-// ChangeUsers runs a command that changes users, off the loop. The function then is called after a successful change, and returns the reply. If the
-// change removes the session's own user, the session is closed behind the reply.
+// ChangeUsers runs a command that changes users, off the loop. The function then is called after a successful change, and returns the reply. If the change removes the session's own user, the session is closed after the reply.
 func (s *Session) ChangeUsers(change func(now accounts.State) ([]keyspace.User, error), then func() resp.Value) resp.Value {
-	s.wait()
-	s.changesUsers = true
+	s.suspend()
+	s.changingUsers = true
 	s.svc.pool.Run(func() {
 		err := s.svc.users.Change(change)
 		s.loop.post(func() {
 			s.loop.enter()
 			defer s.loop.leave()
-			s.changesUsers = false
-			v := usersFault(err)
+			s.changingUsers = false
+			v := usersErrorReply(err)
 			if err == nil {
 				v = then()
 			}
 			s.finish(v)
-			if s.expelled {
-				s.endBehindReplies()
+			if s.closeAfterReply {
+				s.closeAfterReplies()
 			}
-			s.loop.touch(s)
+			s.loop.markDirty(s)
 		})
 	})
 	return resp.None
 }
 
-func usersFault(err error) resp.Value {
+func usersErrorReply(err error) resp.Value {
 	switch {
 	case err == nil:
 		return resp.None
 	case errors.Is(err, commit.ErrUndecided):
-		return commit.Fault(err)
+		return commit.ErrorReply(err)
 	}
 	return resp.Error("ERR " + err.Error())
 }

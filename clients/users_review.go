@@ -10,7 +10,7 @@ import (
 // Rights are checked when a command begins. This file checks them again for what outlasts a command: waiting, subscriptions, MONITOR, SYNC and
 // caches. It runs on the session's loop, except where a comment says otherwise.
 
-// reviewSessions has each loop review its sessions. Apply calls it, so the review runs before a loop hears of any later write.
+// reviewSessions makes each loop review its sessions. Apply calls it, so the review runs before a loop sees any later write.
 func (svc *Service) reviewSessions(names []string) {
 	starting := svc.node.Loading.Load()
 	for _, l := range svc.servingLoops() {
@@ -18,20 +18,18 @@ func (svc *Service) reviewSessions(names []string) {
 	}
 }
 
-// reviewSessions applies a change of users to the sessions of this loop. names lists the changed users. A session is closed if its user was removed,
-// or may not listen to what the session listens to.
+// reviewSessions applies a change of users to the sessions of this loop. names lists the changed users. A session is closed if its user was removed, or may no longer receive what the session is subscribed to.
 //
-// If the default user needs no password any more, sessions that have not logged in get the default user. While the node starts, clients may have
-// connected without a password before the node had the group's users. If the group demands a password, these sessions have to log in now.
+// If the default user no longer needs a password, sessions that have not logged in get the default user. During startup, clients may have connected without a password before the node had the group's users. If the group requires a password, these sessions have to log in now.
 func (l *loop) reviewSessions(names []string, starting bool) {
-	open := l.svc.users.Open()
+	open := l.svc.users.NeedsNoPassword()
 	for _, s := range l.sessions {
 		switch a := s.user(); {
-		case open && !s.authenticated, !open && starting && s.unasked:
+		case open && !s.authenticated, !open && starting && s.implicitLogin:
 			s.logOut()
-		case a.User() == nil && a != l.svc.users.Stranger, slices.Contains(names, a.Name) && !(s.mayHear() && s.mayStream()):
-			if s.changesUsers { // a command of this session made the change: its reply must leave first
-				s.expelled = true
+		case a.User() == nil && a != l.svc.users.Unauthenticated, slices.Contains(names, a.Name) && !(s.maySubscribe() && s.mayStream()):
+			if s.changingUsers { // a command of this session made the change: its reply must be sent first
+				s.closeAfterReply = true
 			} else {
 				s.close()
 			}
@@ -41,10 +39,10 @@ func (l *loop) reviewSessions(names []string, starting bool) {
 	}
 }
 
-// mayHear reports whether the session's user may have all of its subscriptions.
-func (s *Session) mayHear() bool {
+// maySubscribe reports whether the session's user may have all of its subscriptions.
+func (s *Session) maySubscribe() bool {
 	rights := s.rights()
-	for kind := range hearings {
+	for kind := range subKinds {
 		for name := range s.subs.names[kind] {
 			if rights != nil && !rights.Hears([]byte(name), kind == byPattern) {
 				return false
@@ -54,7 +52,7 @@ func (s *Session) mayHear() bool {
 	return true
 }
 
-// mayStream reports whether the user may still run the commands that go on sending to this session.
+// mayStream reports whether the user may still run the commands that keep sending to this session.
 func (s *Session) mayStream() bool {
 	rights, flags := s.rights(), s.info.flags.Load()
 	may := func(name string) bool {
@@ -64,8 +62,7 @@ func (s *Session) mayStream() bool {
 	return (flags&flagMonitor == 0 || may("monitor")) && (s.cache == nil || may("client|tracking")) && (s.export == nil || may("sync") || may("psync"))
 }
 
-// reviewWaiting ends a blocked command that the user may not run any more. It also has the client empty its cache, since the client will not hear
-// of keys that it has lost.
+// reviewWaiting cancels a blocked command that the user may no longer run. It also tells the client to flush its cache, because the client gets no invalidations for keys that it can no longer access.
 func (s *Session) reviewWaiting() {
 	if s.cache != nil {
 		if all := (interest.Notice[*Session]{To: s.cache.Cache}); s.pendingWrites > 0 {
@@ -75,7 +72,7 @@ func (s *Session) reviewWaiting() {
 		}
 	}
 	if b := s.blocked; b != nil && !b.allowed() {
-		b.end(b.refusal(), nil)
+		b.cancel(b.refusal(), nil)
 	}
 }
 
@@ -85,22 +82,22 @@ func (b *waiter) allowed() bool {
 	if rights == nil {
 		return true
 	}
-	v, _ := b.s.judge(rights, b.e, b.sent)
-	return v.Missing == acl.Nothing && !slices.ContainsFunc(b.patterns, func(p []byte) bool { return !rights.ReadsAll(b.e.id, b.sent, p) })
+	v, _ := b.s.checkRights(rights, b.e, b.originalArgs)
+	return v.Missing == acl.Nothing && !slices.ContainsFunc(b.patterns, func(p []byte) bool { return !rights.ReadsAll(b.e.id, b.originalArgs, p) })
 }
 
 // refusal returns the reply to a command that waits and is not allowed any more.
 func (b *waiter) refusal() []byte {
 	if rights := b.s.rights(); rights != nil {
-		if v := b.s.forbids(rights, b.e, b.sent); !v.IsNone() {
+		if v := b.s.checkACL(rights, b.e, b.originalArgs); !v.IsNone() {
 			return v.Append(nil, b.proto)
 		}
 	}
 	return errKeyDenied.Append(nil, b.proto)
 }
 
-// known returns those of some keys that the user may learn of. It does not change keys, which other sessions share.
-func (s *Session) known(keys []string) []string {
+// visibleKeys returns those keys that the user may know about. It does not modify keys, which other sessions share.
+func (s *Session) visibleKeys(keys []string) []string {
 	rights := s.rights()
 	if rights == nil {
 		return keys

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 )
 
-// as connects as the user u, who gets all rights but for those that rules take.
+// as connects as the user u, which has all rights except those that rules remove.
 func (n *testNode) as(t *testing.T, rules string) *wireClient {
 	t.Helper()
 	c := n.wire(t)
@@ -60,7 +60,7 @@ func TestRightsTakenFromClientsThatWait(t *testing.T) {
 			c.gets("NOPERM", "PONG")
 		}
 	}
-	n.nobodyLeft(t)
+	n.wantNoWaiters(t)
 }
 
 // TestRightsTakenJustBeforeAWrite: a write that is applied before the loops have reviewed their sessions does not serve the user either.
@@ -77,7 +77,7 @@ func TestRightsTakenJustBeforeAWrite(t *testing.T) {
 				s.account.Store(n.users.Find("keyless"))
 			}
 		}
-		admin.Say(x[1])
+		admin.Run(x[1])
 		c.gets("NOPERM")
 	}
 	admin.Want("LLEN l", "(integer) 1")
@@ -96,13 +96,13 @@ func TestRightsTakenFromClientsThatListen(t *testing.T) {
 		admin.Want("ACL SETUSER u -get", "OK")
 		admin.Contains("CLIENT LIST", "user=u")
 		admin.Want("ACL SETUSER u "+rules, "OK")
-		if list := admin.Say("CLIENT LIST"); strings.Contains(list, "user=u") {
+		if list := admin.Run("CLIENT LIST"); strings.Contains(list, "user=u") {
 			t.Fatalf("%s goes on after %s: %s", listens, rules, list)
 		}
 	}
 }
 
-func TestCachesHearOfAllowedKeysOnly(t *testing.T) {
+func TestInvalidationsOnlyForAllowedKeys(t *testing.T) {
 	n := startNode(t)
 	admin, c := n.dial(t), n.as(t, "")
 	c.lines("HELLO 3", "CLIENT TRACKING ON BCAST")
@@ -113,7 +113,7 @@ func TestCachesHearOfAllowedKeysOnly(t *testing.T) {
 	c.gets(`["invalidate" (nil)]`, `["invalidate" ["shop:1"]]`)
 }
 
-func TestRightsOnEveryWay(t *testing.T) {
+func TestRightsOnEveryPath(t *testing.T) {
 	n := startNode(t)
 	admin, c := n.dial(t), n.as(t, "resetkeys ~shop:* resetchannels &a?")
 	admin.Want("MSET secret hidden shop:1 shown", "OK")

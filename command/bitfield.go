@@ -18,7 +18,7 @@ func bitField(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	fields, err := c.Tx.Fields(c.At(1), ops)
+	fields, err := c.Tx.Bitfield(c.At(1), ops)
 	if err != nil {
 		return resp.None, err
 	}
@@ -33,14 +33,14 @@ func bitFieldRO(c *ReadCall) (resp.Value, error) {
 	if writes {
 		return resp.None, errFieldReadOnly
 	}
-	fields, err := c.View.Fields(c.At(1), ops)
+	fields, err := c.View.Bitfield(c.At(1), ops)
 	if err != nil {
 		return resp.None, err
 	}
 	return fieldReply(fields), nil
 }
 
-func fieldReply(fields []keyspace.Field) resp.Value {
+func fieldReply(fields []keyspace.FieldResult) resp.Value {
 	list := make([]resp.Value, len(fields))
 	for i, f := range fields {
 		list[i] = resp.Int(f.Value)
@@ -51,20 +51,20 @@ func fieldReply(fields []keyspace.Field) resp.Value {
 	return resp.Array(list...)
 }
 
-// fieldOps reads the operations behind the key, and reports whether any of them writes.
+// fieldOps parses the operations after the key, and reports whether any of them writes.
 func (a args) fieldOps() (ops []keyspace.FieldOp, writes bool, err error) {
 	overflow := keyspace.OverflowWrap
 	for i := 2; i < len(a); {
-		behind := len(a) - i - 1
+		remaining := len(a) - i - 1
 		op := keyspace.FieldOp{Overflow: overflow}
 		switch {
-		case a.Is(i, "GET") && behind >= 2:
-			op.Act = keyspace.FieldGet
-		case a.Is(i, "SET") && behind >= 3:
-			op.Act = keyspace.FieldSet
-		case a.Is(i, "INCRBY") && behind >= 3:
-			op.Act = keyspace.FieldIncrement
-		case a.Is(i, "OVERFLOW") && behind >= 1:
+		case a.Is(i, "GET") && remaining >= 2:
+			op.Action = keyspace.FieldGet
+		case a.Is(i, "SET") && remaining >= 3:
+			op.Action = keyspace.FieldSet
+		case a.Is(i, "INCRBY") && remaining >= 3:
+			op.Action = keyspace.FieldIncrement
+		case a.Is(i, "OVERFLOW") && remaining >= 1:
 			if overflow, err = a.fieldOverflow(i + 1); err != nil {
 				return nil, false, err
 			}
@@ -77,7 +77,7 @@ func (a args) fieldOps() (ops []keyspace.FieldOp, writes bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
-		ops, writes = append(ops, op), writes || op.Act != keyspace.FieldGet
+		ops, writes = append(ops, op), writes || op.Action != keyspace.FieldGet
 		i += n
 	}
 	return ops, writes, nil
@@ -110,14 +110,14 @@ func (a args) fieldOp(op *keyspace.FieldOp, i int) (n int, err error) {
 	if op.Offset, err = a.fieldOffset(i+2, width); err != nil {
 		return 0, err
 	}
-	if op.Act == keyspace.FieldGet {
+	if op.Action == keyspace.FieldGet {
 		return 3, nil
 	}
 	op.Value, err = a.Int(i + 3)
 	return 4, err
 }
 
-// fieldOffset returns the bit at which a field begins. Argument i is that bit or, with # in front, the number of a field of that width.
+// fieldOffset returns the bit offset of a field. Argument i is either that offset or, with the prefix #, the index of a field of that width.
 func (a args) fieldOffset(i int, width int64) (int64, error) {
 	if len(a[i]) == 0 || a[i][0] != '#' {
 		return a.BitOffset(i)

@@ -36,13 +36,13 @@ func Bitmaps() []Spec {
 			Arity: AtLeast(3), Keys: KeyAt(1), ACL: acl.Bitmap, Read: bitPos},
 		{Name: "BITOP", Syntax: "<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]",
 			Summary: "Perform bitwise operations between strings", Since: "2.6.0", Group: "bitmap", Complexity: "O(N)",
-			Arity: AtLeast(4), Keys: KeysFromTo(2, -1, 1).With(KeySpec{Index: 2, Access: "OW update"}, KeySpec{Index: 3, Last: -1, Access: "RO access"}),
+			Arity: AtLeast(4), Keys: KeysFromTo(2, -1, 1).WithSpecs(KeySpec{Index: 2, Access: "OW update"}, KeySpec{Index: 3, Last: -1, Access: "RO access"}),
 			Flags: DenyOOM, ACL: acl.Bitmap, Write: bitOp},
 		{Name: "BITFIELD", Syntax: "key " + operation,
 			Summary: "Perform arbitrary bitfield integer operations on strings", Since: "3.2.0", Group: "bitmap",
 			Complexity: "O(1) for each subcommand specified",
-			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW access update variable_flags").Noted("This command allows both access and modification of the key").Varies(bitFieldAccess), Flags: DenyOOM, ACL: acl.Bitmap,
-			Differs: servedAsRead("GET alone"), Read: bitFieldRO, Write: bitField, Stores: bitFieldStores},
+			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW access update variable_flags").WithNotes("This command allows both access and modification of the key").WithAccessFunc(bitFieldAccess), Flags: DenyOOM, ACL: acl.Bitmap,
+			Differs: servedAsRead("GET alone"), Read: bitFieldRO, Write: bitField, WritesIf: bitFieldStores},
 		{Name: "BITFIELD_RO", Syntax: "key [GET encoding offset [GET encoding offset ...]]",
 			Summary: "Perform arbitrary bitfield integer operations on strings. Read-only variant of BITFIELD", Since: "6.0.0", Group: "bitmap",
 			Complexity: "O(1) for each subcommand specified",
@@ -73,7 +73,7 @@ func bitFieldStores(args [][]byte) bool {
 	return false
 }
 
-// BitOffset returns argument i as the number of a bit.
+// BitOffset parses argument i as a bit offset.
 func (a args) BitOffset(i int) (int64, error) {
 	n, ok := parseInt(a[i])
 	if !ok || n < 0 || n > keyspace.BitOffsetMax {
@@ -111,7 +111,7 @@ func bitCount(c *ReadCall) (resp.Value, error) {
 		return resp.Int(0), err
 	}
 	if c.Len() == 2 {
-		c.View.Read(s.Len())
+		c.View.ChargeRead(s.Len())
 		return resp.Int(s.CountBits(0, int64(s.Len())*8-1)), nil
 	}
 	if c.Len() != 4 && c.Len() != 5 {
@@ -133,7 +133,7 @@ func bitCount(c *ReadCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	from, to := bitRange(start, end, s.Len(), unit)
-	c.View.Read(int(max(to-from, 0) / 8))
+	c.View.ChargeRead(int(max(to-from, 0) / 8))
 	return resp.Int(s.CountBits(from, to)), nil
 }
 
@@ -175,7 +175,7 @@ func bitPos(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if !ok { // an absent key stands for endless zeros, whatever the range
+	if !ok { // a missing key counts as infinitely many zeros, whatever the range
 		return resp.Int(-bit), nil
 	}
 	if c.Len() > 6 {
@@ -188,12 +188,12 @@ func bitPos(c *ReadCall) (resp.Value, error) {
 	from, to := bitRange(start, end, s.Len(), unit)
 	pos := s.FirstBit(byte(bit), from, to)
 	if pos < 0 {
-		c.View.Read(int(max(to-from, 0) / 8))
+		c.View.ChargeRead(int(max(to-from, 0) / 8))
 	} else {
-		c.View.Read(int((pos - from) / 8))
+		c.View.ChargeRead(int((pos - from) / 8))
 	}
 	if pos < 0 && bit == 0 && c.Len() < 5 && from <= to {
-		pos = int64(s.Len()) * 8 // zeros follow the string, unless the range has an end
+		pos = int64(s.Len()) * 8 // the string is padded with zeros, unless the range has an end
 	}
 	return resp.Int(pos), nil
 }
@@ -221,7 +221,7 @@ func bitOp(c *WriteCall) (resp.Value, error) {
 		return resp.None, errSyntax
 	case op == keyspace.BitNot && !one:
 		return resp.None, errBitNot
-	case op.Splits() && one:
+	case op.ComparesFirst() && one:
 		return resp.None, Error("ERR BITOP " + strings.ToUpper(string(c.At(1))) + " must be called with at least two source keys.")
 	}
 	n, err := c.Tx.BitOp(op, c.At(2), c.From(3))

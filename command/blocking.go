@@ -10,9 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A command that may wait returns ErrBlocked beside its reply if it found nothing. It has changed nothing then. Inside MULTI, the client
-// gets that reply at once. Elsewhere the client waits until one of the keys in WaitKeys is written, and the command runs again. When its
-// time is up, it gets the reply.
+// ErrBlocked is returned together with the reply by a blocking command that found nothing. The command has not changed anything. Inside MULTI, the client gets the reply at once. Otherwise the client waits until one of the BlockingKeys is written, and the command runs again. The client gets the reply when the timeout expires.
 var ErrBlocked = errors.New("command: nothing there yet")
 
 // Errors of timeouts.
@@ -21,43 +19,42 @@ const (
 	errTimeoutNegative Error = "ERR timeout is negative"
 )
 
-// Timeout returns how long a command with these arguments may wait, in milliseconds; 0 is for ever. The client gets the error as its reply.
-// The handler checks the timeout as well, at the point where Redis does.
+// Timeout returns how long a command with these arguments may block, in milliseconds; 0 means forever. An error is the reply to the client. The handler checks the timeout as well, at the same point as Redis.
 func (s *Spec) Timeout(argv [][]byte) (ms int64, err error) {
 	if s.Group == streamGroup {
-		r, err := args(argv).streamReading(s.Write != nil)
-		return r.block, err
+		r, err := args(argv).readArgs(s.Write != nil)
+		return r.blockMillis, err
 	}
 	return args(argv).timeout(s.timeoutAt(argv))
 }
 
-// WithTimeout returns the arguments of a command that waits, with another timeout in milliseconds. It does not change argv.
+// WithTimeout returns the arguments of a blocking command with a different timeout, in milliseconds. It does not change argv.
 func (s *Spec) WithTimeout(argv [][]byte, ms int64) [][]byte {
-	own := slices.Clone(argv)
+	result := slices.Clone(argv)
 	if s.Group == streamGroup {
-		r, _ := args(argv).streamReading(s.Write != nil)
-		own[r.blockAt] = strconv.AppendInt(nil, ms, 10)
+		r, _ := args(argv).readArgs(s.Write != nil)
+		result[r.blockAt] = strconv.AppendInt(nil, ms, 10)
 	} else {
-		own[s.timeoutAt(argv)] = strconv.AppendFloat(nil, float64(ms)/1000, 'f', 3, 64)
+		result[s.timeoutAt(argv)] = strconv.AppendFloat(nil, float64(ms)/1000, 'f', 3, 64)
 	}
-	return own
+	return result
 }
 
-// Waits reports whether a command that may wait does so with these arguments if it finds nothing.
-func (s *Spec) Waits(argv [][]byte) bool {
+// Blocks reports whether the command blocks with these arguments if it finds nothing.
+func (s *Spec) Blocks(argv [][]byte) bool {
 	if s.Group != streamGroup {
 		return s.Flags&Blocking != 0
 	}
-	r, err := args(argv).streamReading(s.Write != nil)
+	r, err := args(argv).readArgs(s.Write != nil)
 	return err == nil && r.blocks
 }
 
-// ReadsFor returns the consumer group for which XREADGROUP reads. It is nil for other commands.
-func (s *Spec) ReadsFor(argv [][]byte) []byte {
+// ConsumerGroup returns the consumer group of XREADGROUP, and nil for other commands.
+func (s *Spec) ConsumerGroup(argv [][]byte) []byte {
 	if s.Group != streamGroup {
 		return nil
 	}
-	r, _ := args(argv).streamReading(true)
+	r, _ := args(argv).readArgs(true)
 	return r.group
 }
 
@@ -80,8 +77,8 @@ func (a args) timeout(i int) (ms int64, err error) {
 	return int64(min(f, math.MaxInt64/2)), nil
 }
 
-// WaitKeys returns the keys from which the command takes something. A client that waits tries again when one of them is written.
-func (s *Spec) WaitKeys(argv [][]byte) (keys [][]byte) {
+// BlockingKeys returns the keys from which the command takes elements. A blocked client retries when one of them is written.
+func (s *Spec) BlockingKeys(argv [][]byte) (keys [][]byte) {
 	for _, p := range s.Keys.Positions(nil, argv) {
 		if s.accessOf(p, argv) != pushAccess {
 			keys = append(keys, argv[p])
@@ -90,27 +87,26 @@ func (s *Spec) WaitKeys(argv [][]byte) (keys [][]byte) {
 	return keys
 }
 
-// WaitFor returns the command of a waiting client for one of its keys alone. When that key is written, the client is served from it,
-// whatever has become of the keys named before it.
+// ArgsForKey returns the command of a blocked client, restricted to one of its keys. When that key is written, the client is served from it, regardless of the keys listed before it.
 //
-//	BLPOP a b c 5      b    BLPOP b 5
+//	BLPOP a b c 5           b    BLPOP b 5
 //	BLMPOP 5 2 a b LEFT     b    BLMPOP 5 1 b LEFT
-//	BLMOVE a b LEFT LEFT 5  a    the same
-func (s *Spec) WaitFor(argv [][]byte, key []byte) [][]byte {
+//	BLMOVE a b LEFT LEFT 5  a    unchanged
+func (s *Spec) ArgsForKey(argv [][]byte, key []byte) [][]byte {
 	keys := s.Keys.Positions(nil, argv)
 	if len(s.Keys.Specs) > 0 || len(keys) < 2 {
 		return argv
 	}
 	first, last := keys[0], keys[len(keys)-1]
-	own := append([][]byte(nil), argv[:first]...)
-	if s.Keys.Counted > 0 {
-		own[s.Keys.Counted] = []byte{'1'}
+	result := append([][]byte(nil), argv[:first]...)
+	if s.Keys.NumKeysAt > 0 {
+		result[s.Keys.NumKeysAt] = []byte{'1'}
 	}
-	return append(append(own, key), argv[last+1:]...)
+	return append(append(result, key), argv[last+1:]...)
 }
 
-// PutKeys returns the keys to which the command may add elements that a client waits for.
-func (s *Spec) PutKeys(argv [][]byte) (keys [][]byte) {
+// PushKeys returns the keys to which the command may add elements that a blocked client waits for.
+func (s *Spec) PushKeys(argv [][]byte) (keys [][]byte) {
 	for _, p := range s.Keys.Positions(nil, argv) {
 		access := s.accessOf(p, argv)
 		if strings.HasPrefix(access, "OW") || s.Group != "generic" && (strings.Contains(access, "insert") || strings.Contains(access, "update")) {
@@ -120,15 +116,15 @@ func (s *Spec) PutKeys(argv [][]byte) (keys [][]byte) {
 	return keys
 }
 
-// Takes returns how many elements the command takes at most, and the least number that it needs to take any.
-func (s *Spec) Takes(argv [][]byte) (least, most int) {
+// PopRange returns the minimum number of elements that the command needs in order to take any, and the maximum number that it takes.
+func (s *Spec) PopRange(argv [][]byte) (lo, hi int) {
 	a, n := args(argv), len(argv)
 	if s.Group == streamGroup {
-		r, _ := a.streamReading(true)
+		r, _ := a.readArgs(true)
 		return 1, min(r.count, math.MaxInt32)
 	}
 	if s.Name == "LMOVEM" || s.Name == "BLMOVEM" {
-		m, err := a.moving(n - 3)
+		m, err := a.moveOptions(n - 3)
 		switch {
 		case n < 8 || err != nil: // the number is missing or invalid
 			return 1, 1
@@ -137,7 +133,7 @@ func (s *Spec) Takes(argv [][]byte) (least, most int) {
 		}
 		return 1, m.n
 	}
-	if s.Keys.Counted > 0 && n > 2 && a.Is(n-2, "COUNT") {
+	if s.Keys.NumKeysAt > 0 && n > 2 && a.Is(n-2, "COUNT") {
 		if count, ok := parseInt(argv[n-1]); ok && count > 0 {
 			return 1, int(min(count, math.MaxInt32))
 		}
@@ -145,22 +141,21 @@ func (s *Spec) Takes(argv [][]byte) (least, most int) {
 	return 1, 1
 }
 
-// Brings returns how many elements a command may add to a key on which clients wait, and how many of them are certain unless it fails. If
-// only running the command can tell, it returns 1 and 0.
-func (s *Spec) Brings(argv [][]byte) (most, certain int) {
+// PushCount returns how many elements a command may add to a key on which clients are blocked, and how many it certainly adds unless it fails. It returns 1 and 0 if that is only known after the command has run.
+func (s *Spec) PushCount(argv [][]byte) (possible, certain int) {
 	a := args(argv)
 	switch s.Name {
 	case "LPUSH", "RPUSH":
 		return a.Len() - 2, a.Len() - 2
-	case "LPUSHX", "RPUSHX", "LINSERT", "LSET": // they add only to lists that exist, and nobody waits for those
+	case "LPUSHX", "RPUSHX", "LINSERT", "LSET": // these only add to existing lists, on which no client is blocked
 		return 0, 0
 	case "LMOVEM", "BLMOVEM":
-		_, most = s.Takes(argv)
-		return most, 0
+		_, possible = s.PopRange(argv)
+		return possible, 0
 	case "ZINCRBY":
 		return 1, 1
 	case "XADD":
-		if o, err := a.streamOptions(true); err == nil && !o.trims && !o.noMake && o.producer == nil {
+		if o, err := a.streamOptions(true); err == nil && !o.trims && !o.noMkStream && o.producer == nil {
 			return 1, 1
 		}
 		return 1, 0
@@ -178,19 +173,19 @@ func (s *Spec) Brings(argv [][]byte) (most, certain int) {
 		if s.Name == "GEOADD" {
 			per = 3
 		}
-		most = (a.Len() - at) / per
-		return most, min(most, 1) // the others may name the same member again
+		possible = (a.Len() - at) / per
+		return possible, min(possible, 1) // the others may name the same member again
 	}
 	return 1, 0
 }
 
-// Access words for keys from which a command takes something, and for their destination.
+// Access flags of the keys from which a command takes elements, and of their destination.
 const (
 	popAccess  = "RW access delete"
 	pushAccess = "RW insert"
 )
 
-// orBlock returns the results of a command that may wait: its reply, and ErrBlocked if it found nothing.
+// orBlock returns the results of a blocking command: its reply, and ErrBlocked if it found nothing.
 func orBlock(v resp.Value, found bool) (resp.Value, error) {
 	if !found {
 		return v, ErrBlocked

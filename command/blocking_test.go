@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestWaiting checks what the server asks about commands that wait, and about those that serve them.
-func TestWaiting(t *testing.T) {
+// TestBlockingKeys checks what the server needs to know about blocking commands, and about the commands that unblock them.
+func TestBlockingKeys(t *testing.T) {
 	table := NewTable(Families()...)
 	words := func(line string) (argv [][]byte) {
 		for _, w := range strings.Fields(line) {
@@ -25,7 +25,7 @@ func TestWaiting(t *testing.T) {
 	for _, test := range []struct {
 		line, waits string // the keys for which the command waits
 		takes       string
-		alone       string // the command for the last of these keys alone
+		single      string // the command restricted to the last of these keys
 	}{
 		{"BLPOP a b c 5", "a b c", "1 1", "BLPOP c 5"},
 		{"BRPOP a 5", "a", "1 1", "BRPOP a 5"},
@@ -41,16 +41,16 @@ func TestWaiting(t *testing.T) {
 	} {
 		argv := words(test.line)
 		s := table.Lookup(argv[0])
-		keys := s.WaitKeys(argv)
-		least, most := s.Takes(argv)
-		got := fmt.Sprint(show(keys), "|", least, most, "|", show(s.WaitFor(argv, keys[len(keys)-1])))
-		if want := fmt.Sprint(test.waits, "|", test.takes, "|", test.alone); got != want {
+		keys := s.BlockingKeys(argv)
+		lo, hi := s.PopRange(argv)
+		got := fmt.Sprint(show(keys), "|", lo, hi, "|", show(s.ArgsForKey(argv, keys[len(keys)-1])))
+		if want := fmt.Sprint(test.waits, "|", test.takes, "|", test.single); got != want {
 			t.Errorf("%s: %s, want %s", test.line, got, want)
 		}
 	}
 	for _, test := range []struct {
-		line, puts    string // the keys that may get elements
-		most, certain int
+		line, puts  string // the keys that may get elements
+		hi, certain int
 	}{
 		{"LPUSH a 1 2 3", "a", 3, 3},
 		{"RPUSHX a 1", "a", 0, 0},
@@ -78,9 +78,9 @@ func TestWaiting(t *testing.T) {
 	} {
 		argv := words(test.line)
 		s := table.Lookup(argv[0])
-		most, certain := s.Brings(argv)
-		got := fmt.Sprint(show(s.PutKeys(argv)), "|", most, certain)
-		if want := fmt.Sprint(test.puts, "|", test.most, test.certain); got != want {
+		hi, certain := s.PushCount(argv)
+		got := fmt.Sprint(show(s.PushKeys(argv)), "|", hi, certain)
+		if want := fmt.Sprint(test.puts, "|", test.hi, test.certain); got != want {
 			t.Errorf("%s: %s, want %s", test.line, got, want)
 		}
 	}

@@ -9,21 +9,21 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// Caller is the user that runs a script or uses a lease, and what that user was refused.
+// Caller is the user who runs a script or uses a lease, together with the permissions that were denied.
 type Caller struct {
 	Rights  *acl.Rights // nil: the user may do everything
 	Denials []Denial
-	Cached  *CachedReads // nil unless the client keeps the reply in a cache
+	Cached  *CachedReads // nil unless the client caches the reply
 }
 
-// CachedReads says where a script has read, between its writes. First and Last are results of keyspace.Tx.Progress.
+// CachedReads records the positions of a script's first and last read among its writes. First and Last are results of keyspace.Tx.Progress.
 type CachedReads struct {
 	Any         bool
 	First, Last int
 }
 
-// note adds a read at the present place of tx. r may be nil.
-func (r *CachedReads) note(tx *keyspace.Tx) {
+// record adds a read at the current position of tx. r may be nil.
+func (r *CachedReads) record(tx *keyspace.Tx) {
 	if r == nil {
 		return
 	}
@@ -32,17 +32,17 @@ func (r *CachedReads) note(tx *keyspace.Tx) {
 	}
 }
 
-// noted has the commands of a script whose reads are noted.
-type noted struct {
+// trackedCommands wraps the commands of a script to record its reads for client-side caching.
+type trackedCommands struct {
 	script.Commands
 	n     *Nested
 	reads *CachedReads
 }
 
-// Call notes the command if it is a read, and runs it.
-func (o *noted) Call(argv [][]byte, p resp.Protocol) resp.Value {
+// Call records the command if it is a read, and runs it.
+func (o *trackedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
 	if spec, err := o.n.find(argv); err == nil && spec.ReadsOnly(argv) {
-		o.reads.note(o.n.Tx)
+		o.reads.record(o.n.Tx)
 	}
 	return o.Commands.Call(argv, p)
 }
@@ -54,7 +54,7 @@ type Denial struct {
 	Script  bool   // a script called it
 }
 
-// denialsMax is how many denials of one run are kept.
+// denialsMax is the maximum number of denials recorded for one run.
 const denialsMax = 128
 
 // Errors for commands that the user of a script may not run.
@@ -69,32 +69,32 @@ const (
 func (c *Caller) commands(n *Nested) script.Commands {
 	var all script.Commands = n
 	if c.Rights != nil {
-		all = &judged{Nested: n, by: c}
+		all = &checkedCommands{Nested: n, caller: c}
 	}
 	if c.Cached != nil && n.Tx != nil {
-		all = &noted{all, n, c.Cached}
+		all = &trackedCommands{all, n, c.Cached}
 	}
 	return all
 }
 
-// judged has the commands of a script whose user may not run everything.
-type judged struct {
+// checkedCommands wraps the commands of a script whose user has restricted permissions.
+type checkedCommands struct {
 	*Nested
-	by     *Caller
-	leases map[uint64]bool // whether the script may use them: see refuseLeases
+	caller       *Caller
+	leaseAllowed map[uint64]bool // caches whether the script may use a lease: see checkLeases
 }
 
-// Call runs a command if the user may run it. Mistakes in the command itself are reported first, as in Redis.
-func (j *judged) Call(argv [][]byte, p resp.Protocol) resp.Value {
+// Call runs a command if the user is allowed to. Errors in the command itself are reported first, as in Redis.
+func (j *checkedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
 	if builtin, arity := j.builtIn(argv); builtin != "" && arity.Allows(len(argv)) {
-		if err := j.refuse(strings.ToLower(builtin), nil, argv); err != nil {
+		if err := j.checkCommand(strings.ToLower(builtin), nil, argv); err != nil {
 			return ErrorReply(err)
 		}
 	} else if spec, err := j.find(argv); err == nil && builtin == "" {
-		if err := j.refuse(j.nameOf(spec, argv), spec, argv); err != nil {
+		if err := j.checkCommand(j.fullNameOf(spec, argv), spec, argv); err != nil {
 			return ErrorReply(err)
 		}
-		if err := j.refuseLeases(spec, argv); err != nil {
+		if err := j.checkLeases(spec, argv); err != nil {
 			return ErrorReply(err)
 		}
 	}
@@ -102,7 +102,7 @@ func (j *judged) Call(argv [][]byte, p resp.Protocol) resp.Value {
 }
 
 // Allowed answers redis.acl_check_cmd. The number of arguments does not matter.
-func (j *judged) Allowed(argv [][]byte) bool {
+func (j *checkedCommands) Allowed(argv [][]byte) bool {
 	name, spec := "", (*Spec)(nil)
 	if builtin, _ := j.builtIn(argv); builtin != "" {
 		name = strings.ToLower(builtin)
@@ -111,23 +111,23 @@ func (j *judged) Allowed(argv [][]byte) bool {
 		if len(spec.Sub) > 0 && len(argv) > 1 {
 			spec = spec.Lookup(argv[1])
 		}
-		name = j.nameOf(spec, argv)
+		name = j.fullNameOf(spec, argv)
 	}
-	missing := j.verdict(name, spec, argv).Missing
+	missing := j.decide(name, spec, argv).Missing
 	return missing == acl.Nothing || missing == acl.EveryKeyPermission
 }
 
-// Allowed returns true: judged has its own for users with restrictions.
+// Allowed always returns true. checkedCommands overrides it for restricted users.
 func (n *Nested) Allowed([][]byte) bool { return true }
 
-func (j *judged) refuse(name string, spec *Spec, argv [][]byte) error {
-	v := j.verdict(name, spec, argv)
+func (j *checkedCommands) checkCommand(name string, spec *Spec, argv [][]byte) error {
+	v := j.decide(name, spec, argv)
 	object := name
 	if v.At > 0 {
 		object = string(argv[v.At])
 	}
-	if v.Missing != acl.Nothing && v.Missing != acl.EveryKeyPermission && len(j.by.Denials) < denialsMax {
-		j.by.Denials = append(j.by.Denials, Denial{v.Missing, object, true})
+	if v.Missing != acl.Nothing && v.Missing != acl.EveryKeyPermission && len(j.caller.Denials) < denialsMax {
+		j.caller.Denials = append(j.caller.Denials, Denial{v.Missing, object, true})
 	}
 	switch v.Missing {
 	case acl.Nothing:
@@ -144,20 +144,20 @@ func (j *judged) refuse(name string, spec *Spec, argv [][]byte) error {
 	return errUserCommand
 }
 
-func (j *judged) verdict(name string, spec *Spec, argv [][]byte) acl.Verdict {
+func (j *checkedCommands) decide(name string, spec *Spec, argv [][]byte) acl.Verdict {
 	id, _ := j.Table.ACL().ID(name)
 	var uses []acl.Use
 	if spec != nil {
 		uses = spec.Uses(nil, argv)
 	}
 	if j.Tx != nil {
-		return j.by.Rights.JudgeIn(j.Tx.Database(), id, argv, uses)
+		return j.caller.Rights.JudgeIn(j.Tx.Database(), id, argv, uses)
 	}
-	return j.by.Rights.JudgeIn(j.View.Database(), id, argv, uses)
+	return j.caller.Rights.JudgeIn(j.View.Database(), id, argv, uses)
 }
 
-// nameOf returns the full name of a command that a script calls.
-func (j *judged) nameOf(spec *Spec, argv [][]byte) string {
+// fullNameOf returns the full name of a command that a script calls.
+func (j *checkedCommands) fullNameOf(spec *Spec, argv [][]byte) string {
 	container := j.Table.Lookup(argv[0])
 	if spec == container {
 		return fullName("", spec)
@@ -165,7 +165,7 @@ func (j *judged) nameOf(spec *Spec, argv [][]byte) string {
 	return fullName(fullName("", container), spec)
 }
 
-// builtInNames returns the commands that scripts have built in, whatever the table.
+// builtInNames returns the commands that are built into scripts, independent of the table.
 func builtInNames() []string {
 	return []string{"PING", "ECHO", "SELECT", "TIME", "DEBUG", "WAIT", "WAITAOF"}
 }

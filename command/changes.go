@@ -7,40 +7,39 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Commands on streams also read the log of changes. The session runs them then, and not their handlers. It reads their arguments with the
-// functions below.
+// Stream commands can also read the change feed. In that case the session runs them instead of their handlers, and parses their arguments with the functions in this file.
 
-// StreamsAsked has the arguments of XREAD.
-type StreamsAsked struct {
+// XReadArgs has the arguments of XREAD.
+type XReadArgs struct {
 	Count     int
 	Blocks    bool
 	Keys, IDs [][]byte
 }
 
-// ReadStreams reads the arguments of XREAD.
-func ReadStreams(argv [][]byte) (StreamsAsked, error) {
-	r, err := args(argv).streamReading(false)
-	return StreamsAsked{r.count, r.blocks, r.keys, r.ids}, err
+// ParseXRead parses the arguments of XREAD.
+func ParseXRead(argv [][]byte) (XReadArgs, error) {
+	r, err := args(argv).readArgs(false)
+	return XReadArgs{r.count, r.blocks, r.keys, r.ids}, err
 }
 
-// RangeAsked has the arguments of XRANGE or XREVRANGE on the log of changes. The range includes From and To.
-type RangeAsked struct {
+// XRangeArgs has the arguments of XRANGE or XREVRANGE on the change feed. The range includes From and To.
+type XRangeArgs struct {
 	From, To mvcc.Revision
 	Count    int
 }
 
-// ReadRange reads the arguments of XRANGE, or of XREVRANGE if down.
-func ReadRange(argv [][]byte, down bool) (r RangeAsked, err error) {
+// ParseXRange parses the arguments of XRANGE, or of XREVRANGE if reverse is true.
+func ParseXRange(argv [][]byte, reverse bool) (r XRangeArgs, err error) {
 	a := args(argv)
 	start, end := 2, 3
-	if down {
+	if reverse {
 		start, end = 3, 2
 	}
 	from, to, err := a.interval(start, end)
 	if err != nil {
 		return r, err
 	}
-	r.From, r.To, r.Count = changeOf(from), changeOf(to), countAll
+	r.From, r.To, r.Count = revisionOfID(from), revisionOfID(to), countAll
 	for i := 4; i < len(a); i += 2 {
 		if i+1 == len(a) || !a.Is(i, "COUNT") {
 			return r, errSyntax
@@ -54,9 +53,8 @@ func ReadRange(argv [][]byte, down bool) (r RangeAsked, err error) {
 	return r, nil
 }
 
-// ReadChangeID reads the id after which XREAD begins. An id without a number behind the dash stands for the last change of its revision.
-// "$" is the end of the log, and "+" is the end of the revision before the newest one.
-func ReadChangeID(b []byte, now uint64) (mvcc.Revision, error) {
+// ParseChangeID parses the ID after which XREAD starts. An ID without a sequence number means the last change of its revision. "$" is the end of the feed, and "+" is the end of the revision before the newest one.
+func ParseChangeID(b []byte, now uint64) (mvcc.Revision, error) {
 	switch string(b) {
 	case "$":
 		return mvcc.Revision{Main: now, Sub: math.MaxUint32}, nil
@@ -66,9 +64,9 @@ func ReadChangeID(b []byte, now uint64) (mvcc.Revision, error) {
 		return mvcc.Revision{}, errNewIDs
 	}
 	id, err := streamID(b, math.MaxUint32)
-	return changeOf(id), err
+	return revisionOfID(id), err
 }
 
-func changeOf(id keyspace.StreamID) mvcc.Revision {
+func revisionOfID(id keyspace.StreamID) mvcc.Revision {
 	return mvcc.Revision{Main: id.Millis, Sub: uint32(min(id.Seq, math.MaxUint32))}
 }

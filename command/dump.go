@@ -95,7 +95,7 @@ func restore(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	if ttl > 0 && !o.absolute {
-		ttl += c.Tx.Counted()
+		ttl += c.Tx.TTLBase()
 	}
 	if err := c.Tx.Restore(c.At(1), d, ttl, o.replace); err != nil {
 		return resp.None, err

@@ -10,12 +10,12 @@ import (
 	"github.com/redoubt-db/redoubt/txn"
 )
 
-// Error is an error reply: its text is Redis' own, code first.
+// Error is an error reply. Its text is the one that Redis uses, and starts with the error code.
 type Error string
 
 func (e Error) Error() string { return string(e) }
 
-// Errors of arguments.
+// Errors in arguments.
 const (
 	errSyntax      Error = "ERR syntax error"
 	errNotInteger  Error = "ERR value is not an integer or out of range"
@@ -31,35 +31,35 @@ const (
 	errInternal    Error = "ERR internal"
 )
 
-// Errors of the data met.
+// Errors that depend on the stored data.
 const (
-	errWrongType Error = "WRONGTYPE Operation against a key holding the wrong kind of value"
-	errNoSuchKey Error = "ERR no such key"
-	errTooLong   Error = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
-	errTooSlow   Error = "ERR the request takes more steps than request-steps-max allows: raise it, or do the work in parts"
-	errTooMuch   Error = "ERR the request would write more than max-result-size allows; where that is 0, a quarter of the memory of the member that has least: raise it, or do the work in parts"
-	errOverflow  Error = "ERR increment or decrement would overflow"
-	errDecrement Error = "ERR decrement would overflow"
-	errNaN       Error = "ERR increment would produce NaN or Infinity"
+	errWrongType      Error = "WRONGTYPE Operation against a key holding the wrong kind of value"
+	errNoSuchKey      Error = "ERR no such key"
+	errTooLong        Error = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
+	errTooManySteps   Error = "ERR the request takes more steps than request-steps-max allows: raise it, or do the work in parts"
+	errResultTooLarge Error = "ERR the request would write more than max-result-size allows; where that is 0, a quarter of the memory of the member that has least: raise it, or do the work in parts"
+	errOverflow       Error = "ERR increment or decrement would overflow"
+	errDecrement      Error = "ERR decrement would overflow"
+	errNaN            Error = "ERR increment would produce NaN or Infinity"
 )
 
-// ReplyTooLong is the reply in place of one that takes more memory than it may.
+// ReplyTooLong replaces a reply that exceeds its memory limit.
 const ReplyTooLong Error = "ERR the reply is larger than client-output-buffer-limit or a quarter of this node's memory"
 
-// Errors of revisions and leases, our own.
+// Errors of revisions and leases, which Redis does not have.
 const (
-	errCompacted   Error = "COMPACTED required revision has been compacted"
-	errFuture      Error = "FUTUREREV required revision is a future revision"
-	errPastLarge   Error = "ERR the key had too many elements at that revision: to read them takes more than a quarter of this node's memory"
-	errNoLease     Error = "NOLEASE no such lease"
-	errLeaseExists Error = "LEASEEXISTS lease id is already in use"
-	errLeaseID     Error = "ERR lease id must be a positive 63-bit integer, or 0 to have one chosen"
-	errLeaseTTL    Error = "ERR lease ttl must be between 1 and 9000000000000 milliseconds"
-	errRevision    Error = "ERR revision is not a positive integer or out of range"
+	errCompacted          Error = "COMPACTED required revision has been compacted"
+	errFuture             Error = "FUTUREREV required revision is a future revision"
+	errOldVersionTooLarge Error = "ERR the key had too many elements at that revision: to read them takes more than a quarter of this node's memory"
+	errNoLease            Error = "NOLEASE no such lease"
+	errLeaseExists        Error = "LEASEEXISTS lease id is already in use"
+	errLeaseID            Error = "ERR lease id must be a positive 63-bit integer, or 0 to have one chosen"
+	errLeaseTTL           Error = "ERR lease ttl must be between 1 and 9000000000000 milliseconds"
+	errRevision           Error = "ERR revision is not a positive integer or out of range"
 )
 
-// texts of errors that packages below command return.
-var texts = []struct {
+// errorTexts maps the errors of lower-level packages to replies.
+var errorTexts = []struct {
 	err  error
 	text Error
 }{
@@ -70,8 +70,8 @@ var texts = []struct {
 	{keyspace.ErrOverflow, errOverflow},
 	{keyspace.ErrNaN, errNaN},
 	{keyspace.ErrTooLong, errTooLong},
-	{keyspace.ErrTooMuch, errTooMuch},
-	{keyspace.ErrTooSlow, errTooSlow},
+	{keyspace.ErrTooMuch, errResultTooLarge},
+	{keyspace.ErrTooSlow, errTooManySteps},
 	{keyspace.ErrNoMemory, ErrNoMemory},
 	{keyspace.ErrInfinite, errValueInfinite},
 	{keyspace.ErrAddedOverflow, errAddedOverflow},
@@ -91,7 +91,7 @@ var texts = []struct {
 	{txn.ErrSpans, "ERR the transaction names too many ranges"},
 	{keyspace.ErrSpanInShard, "ERR a cluster of several shards has no ranges of keys"},
 	{txn.ErrDeep, "ERR transactions are nested too deeply"},
-	{mvcc.ErrPastTooLarge, errPastLarge},
+	{mvcc.ErrRebuildTooLarge, errOldVersionTooLarge},
 }
 
 // ErrorReply returns the reply for err: Redis' text if there is one.
@@ -100,7 +100,7 @@ func ErrorReply(err error) resp.Value {
 	if errors.As(err, &e) {
 		return resp.Error(string(e))
 	}
-	for _, t := range texts {
+	for _, t := range errorTexts {
 		if errors.Is(err, t.err) {
 			return resp.Error(string(t.text))
 		}
@@ -113,7 +113,7 @@ func WrongArity(name string) resp.Value {
 	return resp.Error("ERR wrong number of arguments for '" + strings.ToLower(name) + "' command")
 }
 
-// NotInForce is the reply to a command that needs a later semantics version than the one in force.
-func NotInForce(name string) resp.Value {
+// NotEnabled is the reply to a command that needs a later semantics version than the current one.
+func NotEnabled(name string) resp.Value {
 	return resp.Error("ERR '" + name + "' is in force when all members of the cluster are of a version that has it")
 }

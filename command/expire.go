@@ -23,7 +23,7 @@ func Expires() []Spec {
 			Group: "generic", Complexity: "O(1)",
 			Arity: AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACL: acl.Keyspace, Write: write}
 	}
-	tell := func(name, since, summary string, tips []string, read func(*ReadCall) (resp.Value, error)) Spec {
+	get := func(name, since, summary string, tips []string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "key", Summary: summary, Since: since, Group: "generic", Complexity: "O(1)",
 			Arity: Exactly(2), Keys: KeyAt(1), Flags: Fast, ACL: acl.Keyspace, Tips: tips, Read: read}
 	}
@@ -34,21 +34,21 @@ func Expires() []Spec {
 		set("EXPIREAT", "unix-time-seconds", "1.2.0", "Set the expiration for a key as a UNIX timestamp", expireAt),
 		set("PEXPIREAT", "unix-time-milliseconds", "2.6.0",
 			"Set the expiration for a key as a UNIX timestamp specified in milliseconds", pexpireAt),
-		tell("TTL", "1.0.0", "Get the time to live for a key in seconds", changing, ttl),
-		tell("PTTL", "2.6.0", "Get the time to live for a key in milliseconds", changing, pttl),
-		tell("EXPIRETIME", "7.0.0", "Get the expiration Unix timestamp for a key", nil, expireTime),
-		tell("PEXPIRETIME", "7.0.0", "Get the expiration Unix timestamp for a key in milliseconds", nil, pexpireTime),
+		get("TTL", "1.0.0", "Get the time to live for a key in seconds", changing, ttl),
+		get("PTTL", "2.6.0", "Get the time to live for a key in milliseconds", changing, pttl),
+		get("EXPIRETIME", "7.0.0", "Get the expiration Unix timestamp for a key", nil, expireTime),
+		get("PEXPIRETIME", "7.0.0", "Get the expiration Unix timestamp for a key in milliseconds", nil, pexpireTime),
 		{Name: "PERSIST", Syntax: "key", Summary: "Remove the expiration from a key", Since: "2.2.0", Group: "generic",
 			Complexity: "O(1)", Arity: Exactly(2), Keys: KeyAt(1), Flags: Fast, ACL: acl.Keyspace, Write: persist},
 	}
 }
 
-func expire(c *WriteCall) (resp.Value, error)    { return c.expire("expire", 1000, c.Tx.Counted()) }
-func pexpire(c *WriteCall) (resp.Value, error)   { return c.expire("pexpire", 1, c.Tx.Counted()) }
+func expire(c *WriteCall) (resp.Value, error)    { return c.expire("expire", 1000, c.Tx.TTLBase()) }
+func pexpire(c *WriteCall) (resp.Value, error)   { return c.expire("pexpire", 1, c.Tx.TTLBase()) }
 func expireAt(c *WriteCall) (resp.Value, error)  { return c.expire("expireat", 1000, 0) }
 func pexpireAt(c *WriteCall) (resp.Value, error) { return c.expire("pexpireat", 1, 0) }
 
-// expire reads a time in units of so many milliseconds after base. It checks the options before the number, as Redis does.
+// expire parses a time as a number of units after base; both are in milliseconds. It checks the options before the number, as Redis does.
 func (c *WriteCall) expire(name string, unit, base int64) (resp.Value, error) {
 	when, err := c.expireOptions(3)
 	if err != nil {
@@ -76,7 +76,7 @@ func (a args) expireOptions(i int) (when keyspace.ExpireIf, err error) {
 		case a.Is(i, "LT"):
 			when |= keyspace.IfEarlier
 		default:
-			return 0, Error("ERR Unsupported option " + atEnd(a.At(i)))
+			return 0, Error("ERR Unsupported option " + errorSuffix(a.At(i)))
 		}
 	}
 	switch {
@@ -94,8 +94,8 @@ func cString(b []byte) string {
 	return s
 }
 
-// atEnd returns an argument that ends an error text. Redis removes line ends there, and elsewhere it replaces them by spaces.
-func atEnd(b []byte) string { return strings.TrimRight(cString(b), "\r\n") }
+// errorSuffix formats an argument for the end of an error text. Redis strips line breaks there, while it replaces them with spaces elsewhere.
+func errorSuffix(b []byte) string { return strings.TrimRight(cString(b), "\r\n") }
 
 func ttl(c *ReadCall) (resp.Value, error)  { return c.ttl(1000, (*keyspace.View).TTL) }
 func pttl(c *ReadCall) (resp.Value, error) { return c.ttl(1, (*keyspace.View).TTL) }
@@ -103,13 +103,13 @@ func pttl(c *ReadCall) (resp.Value, error) { return c.ttl(1, (*keyspace.View).TT
 func expireTime(c *ReadCall) (resp.Value, error)  { return c.ttl(1000, (*keyspace.View).ExpireTime) }
 func pexpireTime(c *ReadCall) (resp.Value, error) { return c.ttl(1, (*keyspace.View).ExpireTime) }
 
-// ttl replies with the time that tell returns, rounded to units of so many milliseconds, or with -1 if the key has no deadline.
-func (c *ReadCall) ttl(unit int64, tell func(*keyspace.View, mvcc.Item) int64) (resp.Value, error) {
+// ttl replies with the time that timeOf returns, rounded to units of that many milliseconds, or with -1 if the key has no deadline.
+func (c *ReadCall) ttl(unit int64, timeOf func(*keyspace.View, mvcc.Item) int64) (resp.Value, error) {
 	it, ok := c.View.Lookup(c.At(1))
 	if !ok {
 		return resp.Int(-2), nil
 	}
-	n := tell(c.View, it)
+	n := timeOf(c.View, it)
 	if n < 0 {
 		return resp.Int(-1), nil
 	}

@@ -31,8 +31,8 @@ func TestExpireAtLogTime(t *testing.T) {
 	`)
 }
 
-// A write to a key past its deadline makes a new key.
-func TestWriteEndsGeneration(t *testing.T) {
+// A write to an expired key creates a new key.
+func TestWriteToExpiredKey(t *testing.T) {
 	runLines(t, `
 		MSET a 1 b 1 c 1 = OK
 		PEXPIRE a 10 ; PEXPIRE b 10 ; PEXPIRE c 10 = 1 ; 1 ; 1
@@ -47,7 +47,7 @@ func TestWriteEndsGeneration(t *testing.T) {
 	`)
 }
 
-func TestExpireKeysLooksAgain(t *testing.T) {
+func TestExpireKeysRechecksDeadline(t *testing.T) {
 	runLines(t, `
 		MSET a 1 b 1 c 1 = OK
 		PEXPIRE a 10 ; PEXPIRE b 10 = 1 ; 1

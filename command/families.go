@@ -1,6 +1,6 @@
 package command
 
-// Families are all commands on keys, family by family.
+// Families returns all commands on keys, grouped by family.
 func Families() [][]Spec {
 	return [][]Spec{
 		Strings(),
@@ -9,7 +9,7 @@ func Families() [][]Spec {
 		HyperLogLogs(),
 		Lists(),
 		Hashes(),
-		FieldLives(),
+		FieldTTLs(),
 		Sets(),
 		ZSets(),
 		Streams(),
@@ -27,8 +27,8 @@ func Families() [][]Spec {
 		Functions(),
 		Internals(),
 		evictions(),
-		shortScripts(),
+		oomScripts(),
 		userCommands(),
-		dueFields(),
+		fieldExpiryCommands(),
 	}
 }

@@ -6,8 +6,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// parseFloat reads what Redis' getDoubleFromObject reads: strtod over the whole argument, no leading
-// space, no NaN, nothing too large or too small to be told from zero.
+// parseFloat accepts what Redis' getDoubleFromObject accepts: strtod must consume the whole argument, and leading space, NaN, overflow and underflow to zero are errors.
 func parseFloat(b []byte) (float64, bool) {
 	if len(b) == 0 || b[0] == ' ' || '\t' <= b[0] && b[0] <= '\r' {
 		return 0, false

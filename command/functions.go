@@ -17,8 +17,8 @@ const (
 	errNoLibrary      Error = "ERR Library not found"
 	errFunctionKeys   Error = "ERR Bad number of keys provided"
 	errFunctionFlush  Error = "ERR FUNCTION FLUSH only supports SYNC|ASYNC option"
-	errRestoreWay     Error = "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
-	errLibraryThere   Error = "ERR Library already exists"
+	errRestorePolicy  Error = "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
+	errLibraryExists  Error = "ERR Library already exists"
 	errLibraryUnnamed Error = "ERR library name argument was not given"
 	errLibrariesLarge Error = "ERR the libraries together are too large or too slow to load; script-memory-max and script-steps-max set the limits"
 	errScriptsFull    Error = "ERR scripts and functions take 64 MB together, and there is no room for more"
@@ -26,21 +26,21 @@ const (
 
 // Functions are the commands on libraries of functions, and those that call one.
 func Functions() []Spec {
-	const noted = "We cannot tell how the keys will be used so we assume the worst, "
+	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	call := func(s Spec) Spec {
 		s.Syntax, s.Since, s.Group, s.Complexity = "function numkeys [key [key ...]] [arg [arg ...]]", "7.0.0", "scripting", "Depends on the function that is executed."
-		s.Arity, s.Flags, s.ACL, s.Needs = AtLeast(3), s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting, keyspace.SemanticsOfScripts
+		s.Arity, s.Flags, s.ACL, s.SemanticsMin = AtLeast(3), s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting, keyspace.SemanticsOfScripts
 		return s
 	}
 	all := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	sub := func(s Spec) Spec {
-		s.Since, s.Group, s.ACL, s.Needs = "7.0.0", "scripting", acl.Scripting, keyspace.SemanticsOfScripts
+		s.Since, s.Group, s.ACL, s.SemanticsMin = "7.0.0", "scripting", acl.Scripting, keyspace.SemanticsOfScripts
 		return s
 	}
 	return []Spec{
-		call(Spec{Name: "FCALL", Summary: "Invoke a function", Keys: KeysCounted(2).As("RW access update").Noted(noted + "RW and UPDATE"), Write: fcall, Quiet: fcallRO,
+		call(Spec{Name: "FCALL", Summary: "Invoke a function", Keys: KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"), Write: fcall, RunNoWrites: fcallRO,
 			Differs: "What a function leaves in the variables of its library is gone at the next call."}),
-		call(Spec{Name: "FCALL_RO", Summary: "Invoke a read-only function", Keys: KeysCounted(2).Noted(noted + "RO and ACCESS"), Flags: Long, Read: fcallRO}),
+		call(Spec{Name: "FCALL_RO", Summary: "Invoke a read-only function", Keys: KeysCounted(2).WithNotes(notes + "RO and ACCESS"), Flags: LongRead, Read: fcallRO}),
 		{Name: "FUNCTION", Summary: "A container for function commands", Since: "7.0.0", Group: "scripting", Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
 			sub(Spec{Name: "LOAD", Syntax: "[REPLACE] function-code", Summary: "Create a function with the given arguments (name, code, description)", Complexity: "O(1) (considering compilation time is redundant)",
 				Arity: AtLeast(3), Flags: WriteFlag | DenyOOM | NoScript, Tips: all, Write: functionLoad}),
@@ -72,7 +72,7 @@ func fcall(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return c.runFlagged(script.Run{Library: l.Library, Function: f.Name, Keys: keys, Args: others}, f.Flags|script.Shebang)
+	return c.runWithFlags(script.Run{Library: l.Library, Function: f.Name, Keys: keys, Args: others}, f.Flags|script.Shebang)
 }
 
 func fcallRO(c *ReadCall) (resp.Value, error) {
@@ -87,7 +87,7 @@ func fcallRO(c *ReadCall) (resp.Value, error) {
 	case f.Flags&script.NoWrites == 0:
 		return resp.None, errScriptWrites
 	}
-	return c.runReading(script.Run{Library: l.Library, Function: f.Name, Keys: keys, Args: others})
+	return c.runReadOnly(script.Run{Library: l.Library, Function: f.Name, Keys: keys, Args: others})
 }
 
 func (a args) keysOfFunction() (keys, others [][]byte, err error) {
@@ -106,7 +106,7 @@ func functionLoad(c *WriteCall) (resp.Value, error) {
 		replace = true
 	}
 	name, err := c.addLibraries([]string{string(c.At(c.Len() - 1))}, replace)
-	if err == errLibraryThere {
+	if err == errLibraryExists {
 		return resp.None, Error("ERR Library '" + name + "' already exists")
 	}
 	if err != nil {
@@ -154,14 +154,14 @@ func functionList(c *ReadCall) (resp.Value, error) {
 		}
 	}
 	var list []resp.Value
-	all := c.Scripting.shelfOf(c.View.Libraries(), c.View.ScriptLimits())
+	all := c.Scripting.cachedLibraries(c.View.Libraries(), c.View.ScriptLimits())
 	for _, stored := range c.View.Libraries() {
 		if pattern != nil && !c.View.Matches(pattern, []byte(stored.Name)) {
 			continue
 		}
 		l := all.libraries[stored.Name]
-		if l.fault != nil {
-			return resp.None, l.fault
+		if l.err != nil {
+			return resp.None, l.err
 		}
 		var functions []resp.Value
 		for _, f := range l.functions {
@@ -182,15 +182,15 @@ func functionList(c *ReadCall) (resp.Value, error) {
 	return resp.Array(list...), nil
 }
 
-func functionKill(c *ReadCall) (resp.Value, error) { return c.kill(ofFunctions, errBusyScript) }
+func functionKill(c *ReadCall) (resp.Value, error) { return c.kill(functionEngine, errBusyScript) }
 
-// CountFunctions is how many functions the libraries of a view have.
+// CountFunctions returns the number of functions in all libraries of a view.
 func (s *Scripting) CountFunctions(view *keyspace.View) (n int, err error) {
-	all := s.shelfOf(view.Libraries(), view.ScriptLimits())
-	for _, l := range all.libraries { // the sum needs no order
+	all := s.cachedLibraries(view.Libraries(), view.ScriptLimits())
+	for _, l := range all.libraries { // the order does not affect the sum
 		n += len(l.functions)
 	}
-	return n, all.fault()
+	return n, all.firstError()
 }
 
 func functionStats(c *ReadCall) (resp.Value, error) {
@@ -217,7 +217,7 @@ func functionRestore(c *WriteCall) (resp.Value, error) {
 	case c.Len() > 4:
 		return resp.None, wrongFunctionArgs(c.At(1))
 	case c.Len() == 4 && !c.Is(3, "FLUSH") && !c.Is(3, "APPEND") && !c.Is(3, "REPLACE"):
-		return resp.None, errRestoreWay
+		return resp.None, errRestorePolicy
 	case c.Is(3, "FLUSH"):
 		c.Tx.FlushLibraries()
 	}
@@ -229,7 +229,7 @@ func functionRestore(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	switch name, err := c.addLibraries(codes, c.Is(3, "REPLACE")); {
-	case err == errLibraryThere:
+	case err == errLibraryExists:
 		return resp.None, Error("ERR Library " + name + " already exists")
 	case err != nil:
 		return resp.None, err

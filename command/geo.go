@@ -34,7 +34,7 @@ func Geos() []Spec {
 	}, geoSearches()...)
 }
 
-// point is the longitude and latitude at arguments i and i+1.
+// point parses the longitude and latitude at arguments i and i+1.
 func (a args) point(i int) (p geo.Point, err error) {
 	if p.Longitude, err = a.Float(i); err != nil {
 		return p, err
@@ -68,23 +68,23 @@ func (a args) unit(i int) (geo.Unit, error) {
 }
 
 func geoAdd(c *WriteCall) (resp.Value, error) {
-	var o keyspace.Adding
+	var o keyspace.AddOptions
 	changed := false
 	rest := 2
 options:
 	for ; ; rest++ {
 		switch {
 		case c.Is(rest, "NX"):
-			o.New = true
+			o.OnlyNew = true
 		case c.Is(rest, "XX"):
-			o.Existing = true
+			o.OnlyExisting = true
 		case c.Is(rest, "CH"):
 			changed = true
 		default:
 			break options
 		}
 	}
-	if n := c.Len() - rest; n == 0 || n%3 != 0 || o.New && o.Existing {
+	if n := c.Len() - rest; n == 0 || n%3 != 0 || o.OnlyNew && o.OnlyExisting {
 		return resp.None, errSyntax
 	}
 	members := make([]keyspace.Scored, 0, (c.Len()-rest)/3)
@@ -98,8 +98,8 @@ options:
 	return addMembers(c, members, o, changed)
 }
 
-// place returns the position of a member.
-func place(z mvcc.Collection, name []byte) (geo.Point, bool) {
+// memberPosition returns the position of a member.
+func memberPosition(z mvcc.Collection, name []byte) (geo.Point, bool) {
 	e, ok := z.Lookup(name)
 	if !ok {
 		return geo.Point{}, false
@@ -121,8 +121,8 @@ func geoDist(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), err
 	}
-	from, ok := place(z, c.At(2))
-	to, also := place(z, c.At(3))
+	from, ok := memberPosition(z, c.At(2))
+	to, also := memberPosition(z, c.At(3))
 	if !ok || !also {
 		return resp.Null(), nil
 	}
@@ -132,24 +132,24 @@ func geoDist(c *ReadCall) (resp.Value, error) {
 func distance(d float64) resp.Value { return resp.Bulk(geo.AppendDistance(nil, d)) }
 
 func geoHash(c *ReadCall) (resp.Value, error) {
-	return eachPlace(c, resp.Null(), func(p geo.Point) resp.Value { return resp.BulkString(p.Geohash()) })
+	return positionsReply(c, resp.Null(), func(p geo.Point) resp.Value { return resp.BulkString(p.Geohash()) })
 }
 
 func geoPos(c *ReadCall) (resp.Value, error) {
-	return eachPlace(c, resp.NullArray(), func(p geo.Point) resp.Value { return coordinates(p, c.Proto) })
+	return positionsReply(c, resp.NullArray(), func(p geo.Point) resp.Value { return coordinates(p, c.Proto) })
 }
 
-// eachPlace replies with what show makes of the position of each member named, and with absent for a missing one.
-func eachPlace(c *ReadCall, absent resp.Value, show func(geo.Point) resp.Value) (resp.Value, error) {
+// positionsReply replies with the position of each named member, converted by format, and with absent for a missing member.
+func positionsReply(c *ReadCall, absent resp.Value, format func(geo.Point) resp.Value) (resp.Value, error) {
 	z, ok, err := c.View.Elements(c.At(1), mvcc.ZSet)
 	if err != nil {
 		return resp.None, err
 	}
-	c.View.Computes(c.Len() - 2)
+	c.View.ChargeGeoEstimates(c.Len() - 2)
 	return c.arrayOf(c.Len()-2, func(i int) resp.Value {
 		if ok {
-			if p, there := place(z, c.At(2+i)); there {
-				return show(p)
+			if p, there := memberPosition(z, c.At(2+i)); there {
+				return format(p)
 			}
 		}
 		return absent

@@ -22,7 +22,7 @@ const (
 	errGeoSearchStore Error = "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
 )
 
-// geoForm is the kind of command that searches.
+// geoForm identifies the search command.
 type geoForm uint8
 
 const (
@@ -32,12 +32,12 @@ const (
 	searchStore
 )
 
-// geoQuery is a search.
+// geoQuery has the parsed arguments of a search.
 type geoQuery struct {
 	form       geoForm
 	readOnly   bool            // STORE is not allowed
-	view       *keyspace.View  // where z comes from
-	z          mvcc.Collection // the sorted set to search, if exists
+	view       *keyspace.View  // the view that z belongs to
+	z          mvcc.Collection // the sorted set to search; valid if exists is true
 	exists     bool
 	center     geo.Point
 	unit       geo.Unit
@@ -45,22 +45,21 @@ type geoQuery struct {
 	radius     float64 // of a circle
 	width      float64 // of a box
 	height     float64
-	fromMember bool // these four tell which parts of the search were given
+	fromMember bool // these four record which options were given
 	fromPoint  bool
 	byRadius   bool
 	byBox      bool
 
 	withDistance, withHash, withPoint bool
 
-	sort           int   // 1 is ascending, -1 descending, 0 as found
+	sort           int   // 1 is ascending, -1 descending, 0 unsorted
 	count          int64 // 0 is all
 	any            bool  // stop at count matches, instead of finding the nearest
 	store          []byte
-	storeDistances bool // as scores, in place of the positions
+	storeDistances bool // store distances as scores instead of positions
 }
 
-// geoQuery looks up the key at argument key, and then reads the other arguments. It does so in Redis' order, which decides the error of a
-// command with several mistakes.
+// geoQuery looks up the key at argument key, and then parses the other arguments. It uses the same order as Redis, which determines the error for a command with several mistakes.
 func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool) (q geoQuery, err error) {
 	q = geoQuery{form: form, readOnly: readOnly, view: view, unit: geo.Meters}
 	if q.z, q.exists, err = view.Elements(a[key], mvcc.ZSet); err != nil {
@@ -71,13 +70,13 @@ func (a args) geoQuery(view *keyspace.View, key int, form geoForm, readOnly bool
 	case byPoint:
 		options = 6
 		if q.center, err = a.point(2); err == nil {
-			err = q.takeRadius(a, 4)
+			err = q.parseRadius(a, 4)
 		}
 	case byMember:
 		options = 5
-		if q.exists { // without the key, only mistakes in the options count
-			if err = q.takeMember(a, 2); err == nil {
-				err = q.takeRadius(a, 3)
+		if q.exists { // if the key is missing, only errors in the options are reported
+			if err = q.parseMember(a, 2); err == nil {
+				err = q.parseRadius(a, 3)
 			}
 		}
 	case searchStore:
@@ -122,21 +121,21 @@ func (q *geoQuery) option(a args, i int) (n int, err error) {
 	case q.form == searchStore && a.Is(i, "STOREDIST"):
 		q.storeDistances = true
 	case searching:
-		return q.part(a, i)
+		return q.searchOption(a, i)
 	default:
 		return 0, errSyntax
 	}
 	return 1, nil
 }
 
-// part reads the part of GEOSEARCH at argument i: where to begin, or how far to go.
-func (q *geoQuery) part(a args, i int) (n int, err error) {
+// searchOption parses the option of GEOSEARCH at argument i that gives the center or the shape.
+func (q *geoQuery) searchOption(a args, i int) (n int, err error) {
 	left := len(a) - i - 1
 	switch {
 	case a.Is(i, "FROMMEMBER") && left >= 1 && !q.fromPoint:
 		q.fromMember = true
 		if q.exists {
-			err = q.takeMember(a, i+1)
+			err = q.parseMember(a, i+1)
 		}
 		return 2, err
 	case a.Is(i, "FROMLONLAT") && left >= 2 && !q.fromMember:
@@ -145,16 +144,16 @@ func (q *geoQuery) part(a args, i int) (n int, err error) {
 		return 3, err
 	case a.Is(i, "BYRADIUS") && left >= 2 && !q.byBox:
 		q.byRadius = true
-		return 3, q.takeRadius(a, i+1)
+		return 3, q.parseRadius(a, i+1)
 	case a.Is(i, "BYBOX") && left >= 3 && !q.byRadius:
 		q.byBox = true
-		return 4, q.takeBox(a, i+1)
+		return 4, q.parseBox(a, i+1)
 	}
 	return 0, errSyntax
 }
 
-func (q *geoQuery) takeMember(a args, i int) error {
-	p, ok := place(q.z, a[i])
+func (q *geoQuery) parseMember(a args, i int) error {
+	p, ok := memberPosition(q.z, a[i])
 	if !ok {
 		return errGeoMember
 	}
@@ -162,7 +161,7 @@ func (q *geoQuery) takeMember(a args, i int) error {
 	return nil
 }
 
-func (q *geoQuery) takeRadius(a args, i int) (err error) {
+func (q *geoQuery) parseRadius(a args, i int) (err error) {
 	r, ok := parseFloat(a[i])
 	switch {
 	case !ok:
@@ -175,7 +174,7 @@ func (q *geoQuery) takeRadius(a args, i int) (err error) {
 	return err
 }
 
-func (q *geoQuery) takeBox(a args, i int) (err error) {
+func (q *geoQuery) parseBox(a args, i int) (err error) {
 	w, ok := parseFloat(a[i])
 	if !ok {
 		return errGeoWidth

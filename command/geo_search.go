@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// geoSearches are the commands that look for places.
+// geoSearches are the commands that search for members in an area.
 func geoSearches() []Spec {
 	const (
 		searchCost = "O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area around the shape provided as the filter and M is the number of items inside the shape"
@@ -26,23 +26,22 @@ func geoSearches() []Spec {
 			Arity: AtLeast(7), Keys: KeyAt(1), ACL: acl.Geo, Read: geoSearch},
 		{Name: "GEOSEARCHSTORE", Syntax: "destination source " + area + " [STOREDIST]",
 			Summary: near + ", and store the result in another key.", Since: "6.2.0", Group: "geo", Complexity: searchCost,
-			Arity: AtLeast(8), Keys: KeysFromTo(1, 2, 1).With(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
+			Arity: AtLeast(8), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
 			Flags: DenyOOM, ACL: acl.Geo, Write: geoSearchStore},
 		{Name: "GEORADIUS", Syntax: "key longitude latitude " + radius + stored, Summary: nearPoint, Since: "3.2.0", Group: "geo", Complexity: radiusCost,
 			Arity: AtLeast(6), Keys: keysOfRadius(6), Flags: DenyOOM, ACL: acl.Geo, Differs: servedAsRead("no STORE"),
-			Read: geoRadiusRO, Write: geoRadius, Stores: radiusStores(6)},
+			Read: geoRadiusRO, Write: geoRadius, WritesIf: radiusStores(6)},
 		{Name: "GEORADIUS_RO", Syntax: "key longitude latitude " + radius, Summary: "A read-only variant for GEORADIUS", Since: "3.2.10", Group: "geo", Complexity: radiusCost,
 			Arity: AtLeast(6), Keys: KeyAt(1), ACL: acl.Geo, Read: geoRadiusRO},
 		{Name: "GEORADIUSBYMEMBER", Syntax: "key member " + radius + stored, Summary: nearMember, Since: "3.2.0", Group: "geo", Complexity: radiusCost,
 			Arity: AtLeast(5), Keys: keysOfRadius(5), Flags: DenyOOM, ACL: acl.Geo, Differs: servedAsRead("no STORE"),
-			Read: geoRadiusByMemberRO, Write: geoRadiusByMember, Stores: radiusStores(5)},
+			Read: geoRadiusByMemberRO, Write: geoRadiusByMember, WritesIf: radiusStores(5)},
 		{Name: "GEORADIUSBYMEMBER_RO", Syntax: "key member " + radius, Summary: "A read-only variant for GEORADIUSBYMEMBER", Since: "3.2.10", Group: "geo", Complexity: radiusCost,
 			Arity: AtLeast(5), Keys: KeyAt(1), ACL: acl.Geo, Read: geoRadiusByMemberRO},
 	}
 }
 
-// keysOfRadius finds the keys of a command whose options begin at argument at: the key itself, the keys behind each STORE, and those behind
-// each STOREDIST. Redis has them in this order too, as it searches for one word after the other, and it stores to the last one.
+// keysOfRadius finds the keys of a command whose options start at argument at: the source key, the key after each STORE, and the key after each STOREDIST. Redis uses the same order, because it searches for one keyword at a time, and it stores into the last key.
 func keysOfRadius(at int) Keys {
 	find := func(args [][]byte) []int {
 		keys := []int{1}
@@ -58,7 +57,7 @@ func keysOfRadius(at int) Keys {
 	stored := KeySpec{Keyword: "STORE", From: at, Access: "OW update"}
 	distances := stored
 	distances.Keyword = "STOREDIST"
-	return Keys{First: 1, Last: 1, Step: 1, Find: find}.With(KeySpec{Index: 1, Access: "RO access"}, stored, distances)
+	return Keys{First: 1, Last: 1, Step: 1, Find: find}.WithSpecs(KeySpec{Index: 1, Access: "RO access"}, stored, distances)
 }
 
 // radiusStores reports whether the options, which begin at argument at, have a destination.
@@ -76,8 +75,8 @@ func radiusStores(at int) func(argv [][]byte) bool {
 // searchedCells is how many cells a search computes and looks up: nine, to count their members and again to read them.
 const searchedCells = 18
 
-// places returns the matches, sorted and limited to the count.
-func (q *geoQuery) places() (s keyspace.Search, list []keyspace.Location) {
+// matches returns the matching members, sorted and limited to the count.
+func (q *geoQuery) matches() (s keyspace.Search, list []keyspace.Location) {
 	if !q.exists {
 		return s, nil
 	}
@@ -86,26 +85,26 @@ func (q *geoQuery) places() (s keyspace.Search, list []keyspace.Location) {
 		s.Order = 1
 	}
 	list, found := s.Candidates(q.z)
-	q.view.Computes(searchedCells)
-	q.view.Measures(found)
-	q.view.Apart(func() { list = s.Best(list) })
+	q.view.ChargeGeoEstimates(searchedCells)
+	q.view.ChargeGeoDistances(found)
+	q.view.UnlockedIfPinned(func() { list = s.Best(list) })
 	if q.withPoint {
-		q.view.Computes(2 * len(list)) // each coordinate has 17 decimals
+		q.view.ChargeGeoEstimates(2 * len(list)) // each coordinate has 17 decimals
 	}
 	return s, list
 }
 
-// show returns the reply of a search. If owned is true, the reply has copies of the names.
-func (q *geoQuery) show(list items, p resp.Protocol, owned bool) resp.Value {
-	s, places := q.places()
-	for _, at := range places {
+// reply returns the reply of a search. If owned is true, the reply has copies of the names.
+func (q *geoQuery) reply(list listReply, p resp.Protocol, owned bool) resp.Value {
+	s, matches := q.matches()
+	for _, at := range matches {
 		name := at.Name
 		if owned {
 			name = append([]byte{}, name...)
 		}
 		one := append(make([]resp.Value, 0, 4), resp.Bulk(name))
 		if q.withDistance {
-			one = append(one, distance(s.Area.Shown(at.At(), at.Distance)))
+			one = append(one, distance(s.Area.DisplayDistance(at.At(), at.Distance)))
 		}
 		if q.withHash {
 			one = append(one, resp.Int(truncated(at.Score)))
@@ -137,11 +136,11 @@ func geoRadiusByMemberRO(c *ReadCall) (resp.Value, error) { return geoRead(c, by
 
 func geoRead(c *ReadCall, form geoForm) (resp.Value, error) {
 	q, err := c.geoQuery(c.View, 1, form, true)
-	if err != nil || q.exists && c.View.Long(keyspace.Nearby(q.z, q.area())) {
+	if err != nil || q.exists && c.View.DeferLongRead(keyspace.Nearby(q.z, q.area())) {
 		return resp.None, err
 	}
 	var reply resp.Value
-	c.View.Unlocked(func() { reply = q.show(c.items(0), c.Proto, false) })
+	c.View.Unlocked(func() { reply = q.reply(c.newListReply(0), c.Proto, false) })
 	return reply, nil
 }
 
@@ -160,14 +159,14 @@ func geoWrite(c *WriteCall, key int, form geoForm, event string) (resp.Value, er
 		return resp.None, err
 	}
 	if q.store == nil {
-		return q.show(items{}, c.Proto, true), nil
+		return q.reply(listReply{}, c.Proto, true), nil
 	}
 	if q.exists {
-		view.Walked(keyspace.Nearby(q.z, q.area()))
+		view.ChargeWalk(keyspace.Nearby(q.z, q.area()))
 	}
-	s, places := q.places()
-	list := make([]keyspace.Scored, 0, len(places))
-	for _, at := range places {
+	s, matches := q.matches()
+	list := make([]keyspace.Scored, 0, len(matches))
+	for _, at := range matches {
 		if q.storeDistances {
 			at.Score = q.unit.Of(s.Measure(&at))
 		}

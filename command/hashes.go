@@ -27,7 +27,7 @@ func Hashes() []Spec {
 			Arity:      AtLeast(4), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSet},
 		{Name: "HSETNX", Syntax: "key field value",
 			Summary: "Set the value of a hash field, only if the field does not exist", Since: "2.0.0", Group: "hash", Complexity: "O(1)",
-			Arity: Exactly(4), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSetNX, Idle: hSetNothingNX},
+			Arity: Exactly(4), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hSetNX, NoOp: hSetNXNoOp},
 		{Name: "HMSET", Syntax: "key field value [field value ...]",
 			Summary: "Set multiple hash fields to multiple values", Since: "2.0.0", Group: "hash",
 			Complexity: "O(N) where N is the number of fields being set.",
@@ -60,7 +60,7 @@ func Hashes() []Spec {
 		{Name: "HDEL", Syntax: "key field [field ...]",
 			Summary: "Delete one or more hash fields", Since: "2.0.0", Group: "hash",
 			Complexity: "O(N) where N is the number of fields to be removed.",
-			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, ACL: acl.Hash, Write: hDel, Idle: hDelNothing},
+			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, ACL: acl.Hash, Write: hDel, NoOp: hDelNoOp},
 		{Name: "HINCRBY", Syntax: "key field increment",
 			Summary: "Increment the integer value of a hash field by the given number", Since: "2.0.0", Group: "hash", Complexity: "O(1)",
 			Arity: Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.Hash, Write: hIncrBy},
@@ -116,11 +116,11 @@ func hGet(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), err
 	}
-	return valueOf(&h, c.At(2)), nil
+	return fieldValue(&h, c.At(2)), nil
 }
 
-// valueOf returns the value of a field, or null.
-func valueOf(h *keyspace.Fields, field []byte) resp.Value {
+// fieldValue returns the value of a field, or null.
+func fieldValue(h *keyspace.Fields, field []byte) resp.Value {
 	e, ok := h.Lookup(field)
 	if !ok {
 		return resp.Null()
@@ -137,7 +137,7 @@ func hMGet(c *ReadCall) (resp.Value, error) {
 		if !ok {
 			return resp.Null()
 		}
-		return valueOf(&h, c.At(2+i))
+		return fieldValue(&h, c.At(2+i))
 	}), nil
 }
 
@@ -156,16 +156,16 @@ func hVals(c *ReadCall) (resp.Value, error) {
 	return wholeHash(c, (*resp.Reply).Array, func(r *resp.Reply, h *keyspace.Fields, e *mvcc.Element) { r.Bulk(h.Value(e)) })
 }
 
-// wholeHash replies with what show adds for each field of the hash at the first argument. begin gets the number of fields.
-func wholeHash(c *ReadCall, begin func(*resp.Reply, int), show func(*resp.Reply, *keyspace.Fields, *mvcc.Element)) (resp.Value, error) {
-	reply := c.long()
+// wholeHash replies with what addField adds for each field of the hash at the first argument. begin receives the number of fields.
+func wholeHash(c *ReadCall, begin func(*resp.Reply, int), addField func(*resp.Reply, *keyspace.Fields, *mvcc.Element)) (resp.Value, error) {
+	reply := c.startReply()
 	h, ok, err := c.View.Hash(c.At(1))
-	if !ok || c.View.Long(h.Len()) {
+	if !ok || c.View.DeferLongRead(h.Len()) {
 		begin(reply, 0)
 		return reply.Value(), err
 	}
 	begin(reply, h.Len())
-	h.All(func(e *mvcc.Element) { show(reply, &h, e) })
+	h.All(func(e *mvcc.Element) { addField(reply, &h, e) })
 	return reply.Value(), nil
 }
 
@@ -207,7 +207,7 @@ func hDel(c *WriteCall) (resp.Value, error) {
 	}
 	if deleted > 0 {
 		c.Tx.Notify(keyspace.ClassHash, "hdel", c.At(1))
-		h.Gone()
+		h.NotifyIfDeleted()
 	}
 	return resp.Int(int64(deleted)), nil
 }
@@ -233,7 +233,7 @@ func hIncrBy(c *WriteCall) (resp.Value, error) {
 }
 
 func hIncrByFloat(c *WriteCall) (resp.Value, error) {
-	c.Tx.Numbers(c.At(3))
+	c.Tx.ChargeFloats(c.At(3))
 	if _, err := keyspace.FloatSum([]byte("0"), c.At(3)); errors.Is(err, keyspace.ErrNaN) {
 		return resp.None, errInfinite
 	} else if err != nil {

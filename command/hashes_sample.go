@@ -32,14 +32,14 @@ func hRandField(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), err
 	}
-	field := h.Numbered()
+	field := h.Indexer()
 	if h.Len() == 0 {
 		return resp.Null(), nil
 	}
 	return resp.Bulk(field(c.View.Picks(h.Len(), 1)[0]).Name), nil
 }
 
-// sampleArgs reads the count of a command that returns random elements, and reports whether the word follows it.
+// sampleArgs parses the count of a command that returns random elements, and reports whether word comes after it.
 func (a args) sampleArgs(word string) (count int64, with bool, err error) {
 	count, err = a.Int(2)
 	with = a.Len() == 4
@@ -56,21 +56,20 @@ func (a args) sampleArgs(word string) (count int64, with bool, err error) {
 	return count, with, nil
 }
 
-// chosen returns random numbers below n, for a command that returns count elements. They are all different, unless count is negative. ok is
-// false if another goroutine has to answer.
-func (c *ReadCall) chosen(count int64, n int) (numbers []int, ok bool, err error) {
+// randomIndexes returns random numbers below n, for a command that returns count elements. They are distinct unless count is negative. ok is false if the read has to move to the worker pool.
+func (c *ReadCall) randomIndexes(count int64, n int) (numbers []int, ok bool, err error) {
 	if count < -randomMax {
 		return nil, false, errRandomMany
 	}
 	if count > 0 {
 		k := int(min(count, int64(n)))
-		if c.View.Long(k) {
+		if c.View.DeferLongRead(k) {
 			return nil, false, nil
 		}
 		c.View.UnlockedFor(k, func() { numbers = c.View.Sample(n, k) })
 		return numbers, true, nil
 	}
-	if c.View.Long(int(-count)) {
+	if c.View.DeferLongRead(int(-count)) {
 		return nil, false, nil
 	}
 	c.View.UnlockedFor(int(-count), func() { numbers = c.View.Picks(n, int(-count)) })
@@ -86,15 +85,15 @@ func randomFields(c *ReadCall) (resp.Value, error) {
 	if !ok || count == 0 {
 		return resp.Array(), err
 	}
-	field := h.Numbered()
+	field := h.Indexer()
 	if h.Len() == 0 {
 		return resp.Array(), nil
 	}
-	numbers, ok, err := c.chosen(count, h.Len())
+	numbers, ok, err := c.randomIndexes(count, h.Len())
 	if !ok {
 		return resp.Array(), err
 	}
-	list := c.items(2 * len(numbers))
+	list := c.newListReply(2 * len(numbers))
 	c.View.Unlocked(func() {
 		for _, i := range numbers {
 			if e := field(i); values {
@@ -108,12 +107,12 @@ func randomFields(c *ReadCall) (resp.Value, error) {
 }
 
 // scanReply returns the reply of SCAN and its relatives.
-func scanReply(next uint64, list items) resp.Value {
+func scanReply(next uint64, list listReply) resp.Value {
 	return resp.Array(resp.BulkString(strconv.FormatUint(next, 10)), list.array())
 }
 
-// withoutWord removes an option without a value from a scan's arguments. The other options, from argument i on, have one value each.
-func (a args) withoutWord(i int, word string) (_ args, found bool) {
+// withoutFlag removes an option that has no value from the arguments of a scan. All other options, starting at argument i, have one value each.
+func (a args) withoutFlag(i int, word string) (_ args, found bool) {
 	out := append(args(nil), a[:min(i, len(a))]...)
 	for ; i < len(a); i++ {
 		if a.Is(i, word) {
@@ -133,30 +132,30 @@ func hScan(c *ReadCall) (resp.Value, error) {
 	}
 	h, ok, err := c.View.Hash(c.At(1))
 	if !ok {
-		return scanReply(0, items{}), err
+		return scanReply(0, listReply{}), err
 	}
-	options, bare := c.withoutWord(3, "NOVALUES")
+	options, noValues := c.withoutFlag(3, "NOVALUES")
 	o, err := options.scanOptions(3, false)
 	if err != nil {
 		return resp.None, err
 	}
-	compact := c.View.Compact(c.At(1))
-	if compact { // Redis returns all of it, as HGETALL does
+	compact := c.View.IsCompactEncoded(c.At(1))
+	if compact { // Redis returns the whole hash, as HGETALL does
 		o.count = math.MaxInt32
 	}
-	if c.View.Long(min(o.count, h.Len())) {
+	if c.View.DeferLongRead(min(o.count, h.Len())) {
 		return resp.Array(), nil
 	}
-	list := c.items(0)
+	list := c.newListReply(0)
 	show := func(e *mvcc.Element) {
 		if o.pattern != nil && !c.View.Matches(o.pattern, e.Name) {
 			return
 		}
-		if list.add(resp.Bulk(e.Name)); !bare {
+		if list.add(resp.Bulk(e.Name)); !noValues {
 			list.add(resp.Bulk(h.Value(e)))
 		}
 	}
-	c.View.Seeks()
+	c.View.ChargeSeek()
 	if compact {
 		h.All(show)
 		return scanReply(0, list), nil

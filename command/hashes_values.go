@@ -18,14 +18,14 @@ const (
 	errFieldsInvalid  Error = "ERR invalid number of fields"
 )
 
-// fieldValues are the commands that read or write fields together with their lives.
+// fieldValues are the commands that read or write fields together with their time to live.
 func fieldValues() []Spec {
 	const each = "O(N) where N is the number of specified fields"
 	return []Spec{
 		{Name: "HGETEX", Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
 			Summary: "Get the value of one or more fields of a given hash key, and optionally set their expiration.", Since: "8.0.0",
 			Group: "hash", Complexity: each,
-			Arity: AtLeast(5), Keys: KeyAt(1).As("RW access update").Noted("RW and UPDATE because it changes the TTL"), Flags: Fast, ACL: acl.Hash, Write: hGetEx},
+			Arity: AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"), Flags: Fast, ACL: acl.Hash, Write: hGetEx},
 		{Name: "HSETEX", Syntax: "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] FIELDS numfields field value [field value ...]",
 			Summary: "Set the value of one or more fields of a given hash key, and optionally set their expiration.", Since: "8.0.0",
 			Group: "hash", Complexity: "O(N) where N is the number of fields being set.",
@@ -37,17 +37,17 @@ func fieldValues() []Spec {
 	}
 }
 
-// fieldOptions are those of HGETEX and HSETEX, in any order.
+// fieldOptions has the options of HGETEX and HSETEX, which may come in any order.
 type fieldOptions struct {
-	name    string // of the command
-	sets    bool   // HSETEX: a value behind each field
-	now     int64
-	expiry  string // the one given of EX, PX, EXAT, PXAT, PERSIST and KEEPTTL
-	time    int64  // the deadline, if the word has one
-	ifAll   bool   // FXX
-	ifNone  bool   // FNX
-	fields  [][]byte
-	hasTime bool
+	name     string // of the command
+	isSet    bool   // HSETEX: each field is followed by a value
+	now      int64
+	expiry   string // whichever of EX, PX, EXAT, PXAT, PERSIST and KEEPTTL was given
+	deadline int64  // valid if hasTime is true
+	ifAll    bool   // FXX
+	ifNone   bool   // FNX
+	fields   [][]byte
+	hasTime  bool
 }
 
 func (o *fieldOptions) read(a args) error {
@@ -77,11 +77,11 @@ func (o *fieldOptions) option(a args, i int) (step int, err error) {
 		return 1, o.readTime(a, i, "EXAT", 1000, 0)
 	case a.Is(i, "PXAT"):
 		return 1, o.readTime(a, i, "PXAT", 1, 0)
-	case a.Is(i, "PERSIST") && !o.sets:
+	case a.Is(i, "PERSIST") && !o.isSet:
 		return 0, o.readWord("PERSIST")
-	case a.Is(i, "KEEPTTL") && o.sets:
+	case a.Is(i, "KEEPTTL") && o.isSet:
 		return 0, o.readWord("KEEPTTL")
-	case o.sets && (a.Is(i, "FXX") || a.Is(i, "FNX")):
+	case o.isSet && (a.Is(i, "FXX") || a.Is(i, "FNX")):
 		if o.ifAll || o.ifNone {
 			return 0, errFieldExists
 		}
@@ -96,7 +96,7 @@ func (o *fieldOptions) readWord(word string) error {
 	case o.expiry == "":
 		o.expiry = word
 		return nil
-	case o.sets:
+	case o.isSet:
 		return errFieldExpirySet
 	}
 	return errFieldExpiry
@@ -110,13 +110,13 @@ func (o *fieldOptions) readTime(a args, i int, word string, unit, base int64) (e
 		return errExpireMissing
 	}
 	o.hasTime = true
-	o.time, err = a.fieldTime(i+1, o.name, unit, base)
+	o.deadline, err = a.fieldTime(i+1, o.name, unit, base)
 	return err
 }
 
 func (o *fieldOptions) readFields(a args, i int) (step int, err error) {
 	width := 1
-	if o.sets {
+	if o.isSet {
 		width = 2
 	}
 	if o.fields != nil {
@@ -141,40 +141,40 @@ func hGetEx(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	o := fieldOptions{name: "hgetex", now: c.Tx.Counted()}
+	o := fieldOptions{name: "hgetex", now: c.Tx.TTLBase()}
 	if err := o.read(c.args); err != nil {
 		return resp.None, err
 	}
 	list := make([]resp.Value, len(o.fields))
-	var told lifeEvents
+	var events ttlEvents
 	for i, field := range o.fields {
-		list[i] = copyOf(c, &h, field)
+		list[i] = copyField(c, &h, field)
 		switch {
 		case o.hasTime:
-			told.note(h.Expire(field, o.time, 0))
+			events.record(h.Expire(field, o.deadline, 0))
 		case o.expiry == "PERSIST":
-			told.note(h.Persist(field))
+			events.record(h.Persist(field))
 		}
 	}
 	switch {
-	case told.changed && o.hasTime:
+	case events.changed && o.hasTime:
 		c.Tx.Notify(keyspace.ClassHash, "hexpire", c.At(1))
-	case told.changed:
+	case events.changed:
 		c.Tx.Notify(keyspace.ClassHash, "hpersist", c.At(1))
-	case told.ended:
+	case events.deleted:
 		c.Tx.Notify(keyspace.ClassHash, "hdel", c.At(1))
-		h.Gone()
+		h.NotifyIfDeleted()
 	}
 	return resp.Array(list...), nil
 }
 
-// copyOf returns a copy of the value of a field, or null. The value may change before the reply is written.
-func copyOf(c *WriteCall, h *keyspace.Hash, field []byte) resp.Value {
+// copyField returns a copy of the value of a field, or null. The value may change before the reply is written.
+func copyField(c *WriteCall, h *keyspace.Hash, field []byte) resp.Value {
 	e, ok := h.Lookup(field)
 	if ok {
-		c.Tx.Copies(e.Len()) // on every member
+		c.Tx.ChargeCopy(e.Len()) // counted on every member
 	}
-	if !ok || c.Unheard {
+	if !ok || c.DiscardReply {
 		return resp.Null()
 	}
 	return resp.Bulk(bytes.Clone(h.Value(&e)))
@@ -192,18 +192,18 @@ func hGetDel(c *WriteCall) (resp.Value, error) {
 	list := make([]resp.Value, len(fields))
 	deleted := false
 	for i, field := range fields {
-		list[i] = copyOf(c, &h, field)
+		list[i] = copyField(c, &h, field)
 		deleted = h.Delete(field) || deleted
 	}
 	if deleted {
 		c.Tx.Notify(keyspace.ClassHash, "hdel", c.At(1))
-		h.Gone()
+		h.NotifyIfDeleted()
 	}
 	return resp.Array(list...), nil
 }
 
 func hSetEx(c *WriteCall) (resp.Value, error) {
-	o := fieldOptions{name: "hsetex", sets: true, now: c.Tx.Counted()}
+	o := fieldOptions{name: "hsetex", isSet: true, now: c.Tx.TTLBase()}
 	if err := o.read(c.args); err != nil {
 		return resp.None, err
 	}
@@ -211,37 +211,37 @@ func hSetEx(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if !o.holds(&h) {
+	if !o.conditionHolds(&h) {
 		return resp.Int(0), nil
 	}
-	past := o.hasTime && c.Tx.Passed(o.time)
-	if past && !h.Exists() {
+	expired := o.hasTime && c.Tx.DeadlinePassed(o.deadline)
+	if expired && !h.Exists() {
 		c.Tx.Notify(keyspace.ClassNew, "new", c.At(1))
 	}
 	for i := 0; i < len(o.fields); i += 2 {
 		field, value := o.fields[i], o.fields[i+1]
 		switch e, _ := h.Lookup(field); {
-		case past: // the new values would expire at once
+		case expired: // the new values would expire at once
 			h.Delete(field)
 		case o.expiry == "KEEPTTL":
 			h.SetUntil(field, value, e.Deadline)
 		default:
-			h.SetUntil(field, value, o.time)
+			h.SetUntil(field, value, o.deadline)
 		}
 	}
 	c.Tx.Notify(keyspace.ClassHash, "hset", c.At(1))
 	switch {
-	case past:
+	case expired:
 		c.Tx.Notify(keyspace.ClassHash, "hdel", c.At(1))
-		h.Gone()
+		h.NotifyIfDeleted()
 	case o.hasTime:
 		c.Tx.Notify(keyspace.ClassHash, "hexpire", c.At(1))
 	}
 	return resp.Int(1), nil
 }
 
-// holds reports whether the fields meet FXX or FNX, if given.
-func (o *fieldOptions) holds(h *keyspace.Hash) bool {
+// conditionHolds reports whether the fields meet FXX or FNX, if given.
+func (o *fieldOptions) conditionHolds(h *keyspace.Hash) bool {
 	if !o.ifAll && !o.ifNone {
 		return true
 	}

@@ -11,10 +11,10 @@ import (
 // TestHLLLikeRedis compares replies and stored bytes of random HyperLogLogs with those of a real Redis. A count changes the bytes in Redis,
 // which stores it there. So the counts are compared last, and are not left in the value.
 func TestHLLLikeRedis(t *testing.T) {
-	redis := startOriginal(t)
+	redis := startRedis(t)
 	for seed := range uint64(6) {
 		g := &hllGenerator{Rand: rand.New(rand.NewPCG(seed, 0))}
-		s := newStage(t)
+		s := newFixture(t)
 		redis.do("FLUSHALL")
 		sparse := []string{"3000", "3000", "100", "0", "16000", "40"}[seed]
 		redis.do("CONFIG", "SET", "hll-sparse-max-bytes", sparse)
@@ -83,7 +83,7 @@ func (g *hllGenerator) command() []string {
 }
 
 // exec runs one command of any bytes as a request of its own and returns its reply as do does.
-func (s *stage) exec(args ...string) string {
+func (s *fixture) exec(args ...string) string {
 	s.t.Helper()
 	b := s.store.Begin()
 	s.store.Lock()
@@ -101,7 +101,7 @@ func (s *stage) exec(args ...string) string {
 	return reply
 }
 
-// flat shows a reply as stage.do does.
+// flat shows a reply as fixture.do does.
 func (n node) flat() string {
 	switch n.mark {
 	case '_':

@@ -4,21 +4,21 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Names of internal commands. They begin with a space, so that they never equal a command of a client. " CLOCK" belongs to sm.
+// Names of internal commands. They start with a space, so they never collide with a client's command. " CLOCK" belongs to sm.
 const (
-	Tick        = " TICK"         // moves log time and does nothing else
-	ExpireKeys  = " EXPIRE"       // key [key ...]: deletes the keys of the request's database that are past their deadlines
-	RevokeDue   = " REVOKE-DUE"   // id [id ...]: revokes the leases that are past their deadlines
-	ExtendLease = " EXTEND"       // from id [id ...]: gives leases that are not past their deadlines their full time again, counted from that log time
-	Configure   = " CONFIG"       // name value [name value ...]: sets directives that all nodes agree on
-	CompactStep = " COMPACT-STEP" // max: one step of compaction, of at most max items; alone in its request
+	Tick        = " TICK"         // only advances log time
+	ExpireKeys  = " EXPIRE"       // key [key ...]: deletes those keys of the request's database that have expired
+	RevokeDue   = " REVOKE-DUE"   // id [id ...]: revokes those leases that have expired
+	ExtendLease = " EXTEND"       // from id [id ...]: restarts the time to live of unexpired leases at the log time from
+	Configure   = " CONFIG"       // name value [name value ...]: sets replicated directives
+	CompactStep = " COMPACT-STEP" // max: one compaction step of at most max items; must be the only command of its request
 )
 
-// Internals are the commands that nodes propose on their own account.
+// Internals are the commands that nodes propose by themselves.
 func Internals() []Spec {
 	return []Spec{
 		{Name: Tick, Summary: "Move log time.", Since: "redoubt", Group: "redoubt", Complexity: "O(1)",
-			Arity: Exactly(1), Flags: Internal | Fast, Write: nothing},
+			Arity: Exactly(1), Flags: Internal | Fast, Write: tick},
 		{Name: ExpireKeys, Syntax: "key [key ...]", Summary: "End keys past their deadlines.", Since: "redoubt",
 			Group: "redoubt", Complexity: "O(N) with N being the number of keys.",
 			Arity: AtLeast(2), Keys: KeysFromTo(1, -1, 1), Flags: Internal | Fast, Write: expireKeys},
@@ -37,7 +37,7 @@ func Internals() []Spec {
 	}
 }
 
-func nothing(*WriteCall) (resp.Value, error) { return resp.OK(), nil }
+func tick(*WriteCall) (resp.Value, error) { return resp.OK(), nil }
 
 func expireKeys(c *WriteCall) (resp.Value, error) {
 	for _, key := range c.From(1) {

@@ -17,9 +17,8 @@ const (
 	subcommandMark       = '|' // between a container's name and a subcommand's
 )
 
-// Named finds a command that clients may call by its full name, in any case; a subcommand's is like "config|set". It returns nil if there
-// is none. full is the name as replies show it.
-func (t *Table) Named(name []byte) (s *Spec, full string) {
+// LookupFullName finds a public command by its full name, such as "config|set", ignoring case. It returns nil if there is none. full is the name as it appears in replies.
+func (t *Table) LookupFullName(name []byte) (s *Spec, full string) {
 	word, sub, isSub := strings.Cut(string(name), string(subcommandMark))
 	s = t.Lookup([]byte(word))
 	if s == nil || s.Flags&Internal != 0 {
@@ -47,7 +46,7 @@ func (t *Table) Public() []*Spec {
 	return list
 }
 
-// fullName returns a command's name as replies show it: in lower case, with the name of its container in front if it has one.
+// fullName returns a command's name as it appears in replies: in lower case, prefixed with the name of its container if it has one.
 func fullName(container string, s *Spec) string {
 	name := strings.ToLower(s.Name)
 	if container == "" {
@@ -73,7 +72,7 @@ func InfoOf(t *Table, names [][]byte) resp.Value {
 	list := make([]resp.Value, len(names))
 	for i, name := range names {
 		list[i] = resp.Null()
-		if s, full := t.Named(name); s != nil {
+		if s, full := t.LookupFullName(name); s != nil {
 			list[i] = Info(s, full)
 		}
 	}
@@ -82,7 +81,7 @@ func InfoOf(t *Table, names [][]byte) resp.Value {
 
 // Info returns what COMMAND INFO shows of one command; full is its name as replies show it.
 func Info(s *Spec, full string) resp.Value {
-	first, last, step := s.Keys.First, s.Keys.Last, s.Keys.Step
+	first, last, keyStep := s.Keys.First, s.Keys.Last, s.Keys.Step
 	var tips, specs, subs []resp.Value
 	for _, tip := range s.Tips {
 		tips = append(tips, resp.BulkString(tip))
@@ -103,7 +102,7 @@ func Info(s *Spec, full string) resp.Value {
 	}
 	return resp.Array(
 		resp.BulkString(full), resp.Int(int64(s.Arity.Number())), statuses(s.flagNames()),
-		resp.Int(int64(first)), resp.Int(int64(last)), resp.Int(int64(step)),
+		resp.Int(int64(first)), resp.Int(int64(last)), resp.Int(int64(keyStep)),
 		statuses(categories), resp.Set(tips...), resp.Set(specs...), children)
 }
 
@@ -116,7 +115,7 @@ func statuses(names []string) resp.Value {
 	return resp.Set(list...)
 }
 
-// flagNames returns the flags in Redis' words and order. Some are hidden, as in Redis.
+// flagNames returns the flags with Redis' names and in Redis' order. Some are hidden, as in Redis.
 func (s *Spec) flagNames() []string {
 	var names []string
 	for _, f := range [...]struct {
@@ -139,7 +138,7 @@ func (s *Spec) flagNames() []string {
 		{s.Flags&NoMandatoryKeys != 0, "no_mandatory_keys"},
 		{s.Flags&NoAsyncLoading != 0, "no_async_loading"},
 		{s.Flags&NoMulti != 0, "no_multi"},
-		{s.Flags&Movable != 0 || s.Keys.Counted > 0 || s.Keys.Find != nil, "movablekeys"},
+		{s.Flags&Movable != 0 || s.Keys.NumKeysAt > 0 || s.Keys.Find != nil, "movablekeys"},
 		{s.Flags&AllowBusy != 0, "allow_busy"},
 	} {
 		if f.set {
@@ -155,18 +154,18 @@ func (ks *KeySpec) info() resp.Value {
 	if ks.Notes != "" {
 		pairs = append(pairs, resp.BulkString("notes"), resp.BulkString(ks.Notes))
 	}
-	begin, find := step("unknown"), step("unknown")
+	begin, find := searchStep("unknown"), searchStep("unknown")
 	if ks.Index > 0 || ks.Keyword != "" {
-		find = step("range", "lastkey", ks.Last, "keystep", max(ks.Step, 1), "limit", ks.Limit)
+		find = searchStep("range", "lastkey", ks.Last, "keystep", max(ks.Step, 1), "limit", ks.Limit)
 	}
 	switch {
 	case ks.Keyword != "":
-		begin = step("keyword", "keyword", ks.Keyword, "startfrom", ks.From)
+		begin = searchStep("keyword", "keyword", ks.Keyword, "startfrom", ks.From)
 	case ks.Index > 0:
-		begin = step("index", "index", ks.Index)
+		begin = searchStep("index", "index", ks.Index)
 	}
 	if ks.Counted {
-		find = step("keynum", "keynumidx", 0, "firstkey", 1, "keystep", max(ks.Step, 1))
+		find = searchStep("keynum", "keynumidx", 0, "firstkey", 1, "keystep", max(ks.Step, 1))
 	}
 	return resp.Map(append(pairs,
 		resp.BulkString("flags"), statuses(accessWords(ks.Access)),
@@ -174,8 +173,8 @@ func (ks *KeySpec) info() resp.Value {
 		resp.BulkString("find_keys"), find)...)
 }
 
-// step returns one step of the search for keys: its type and its spec, which is a map of numbers and words.
-func step(kind string, pairs ...any) resp.Value {
+// searchStep returns one step of a key specification: its type, and its spec as a map of numbers and strings.
+func searchStep(kind string, pairs ...any) resp.Value {
 	spec := make([]resp.Value, len(pairs))
 	for i, p := range pairs {
 		switch p := p.(type) {
@@ -201,7 +200,7 @@ func accessWords(access string) []string {
 	return words
 }
 
-// ListAll replies to COMMAND LIST; args are the arguments behind LIST, which may name a filter.
+// ListAll replies to COMMAND LIST; args are the arguments after LIST, which may name a filter.
 func ListAll(t *Table, args [][]byte) resp.Value {
 	keep := func(*Spec, string) bool { return true }
 	if len(args) > 0 {
@@ -212,10 +211,10 @@ func ListAll(t *Table, args [][]byte) resp.Value {
 			return ErrorReply(errSyntax)
 		}
 	}
-	return resp.Array(listed(nil, t.Public(), "", keep)...)
+	return resp.Array(appendNames(nil, t.Public(), "", keep)...)
 }
 
-func listed(dst []resp.Value, specs []*Spec, container string, keep func(*Spec, string) bool) []resp.Value {
+func appendNames(dst []resp.Value, specs []*Spec, container string, keep func(*Spec, string) bool) []resp.Value {
 	for _, s := range specs {
 		full := fullName(container, s)
 		if keep(s, full) {
@@ -225,7 +224,7 @@ func listed(dst []resp.Value, specs []*Spec, container string, keep func(*Spec, 
 		for i := range s.Sub {
 			subs = append(subs, &s.Sub[i])
 		}
-		dst = listed(dst, subs, full, keep)
+		dst = appendNames(dst, subs, full, keep)
 	}
 	return dst
 }
@@ -256,8 +255,8 @@ func GetKeysAndFlags(t *Table, args [][]byte) resp.Value {
 	})
 }
 
-func keysOf(t *Table, args [][]byte, show func(s *Spec, p int) resp.Value) resp.Value {
-	s := t.called(args)
+func keysOf(t *Table, args [][]byte, format func(s *Spec, p int) resp.Value) resp.Value {
+	s := t.resolve(args)
 	switch {
 	case s == nil:
 		return ErrorReply(errCommand)
@@ -270,18 +269,18 @@ func keysOf(t *Table, args [][]byte, show func(s *Spec, p int) resp.Value) resp.
 	if len(positions) == 0 && s.Flags&NoMandatoryKeys == 0 {
 		return ErrorReply(errKeyArgs)
 	}
-	if s.Keys.First > 0 && s.miscounted(args) {
+	if s.Keys.First > 0 && s.hasInvalidNumKeys(args) {
 		positions = append(positions[1:], positions[0])
 	}
 	list := make([]resp.Value, len(positions))
 	for i, p := range positions {
-		list[i] = show(s, p)
+		list[i] = format(s, p)
 	}
 	return resp.Array(list...)
 }
 
-// called finds the command that args call, or the subcommand if it is a container. It returns nil if there is none.
-func (t *Table) called(args [][]byte) *Spec {
+// resolve finds the command that args invoke, or the subcommand if the command is a container. It returns nil if there is none.
+func (t *Table) resolve(args [][]byte) *Spec {
 	if len(args) == 0 {
 		return nil
 	}

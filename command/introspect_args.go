@@ -24,25 +24,25 @@ type argument struct {
 
 // arguments returns the arguments of s.
 func (s *Spec) arguments() []argument {
-	p := syntax{words: syntaxWords(s.Syntax), float: strings.Contains(s.Name, "FLOAT"), bits: s.Group == "bitmap", limit: limitKind(s), waits: s.TimeoutAt != 0, ids: s.Group == streamGroup}
+	p := syntaxParser{words: syntaxWords(s.Syntax), float: strings.Contains(s.Name, "FLOAT"), bits: s.Group == "bitmap", limit: limitKind(s), blocking: s.TimeoutAt != 0, ids: s.Group == streamGroup}
 	list := p.sequence()
 	numberKeys(list, max(len(s.keySpecs()), 1), new(int))
 	return list
 }
 
-// syntaxWords splits a syntax at blanks and around brackets.
+// syntaxWords splits a syntax at spaces and around brackets.
 func syntaxWords(text string) []string {
 	return strings.Fields(strings.NewReplacer("[", " [ ", "]", " ] ", "<", " < ", ">", " > ", "|", " | ").Replace(text))
 }
 
-// syntax reads words. A closing bracket or a bar ends a sequence; the caller reads it.
-type syntax struct {
-	words []string
-	float bool   // the argument increment is a double
-	bits  bool   // the argument value is an integer
-	limit string // the kind of min and max
-	waits bool   // the argument timeout is a double
-	ids   bool   // a range is of ids
+// syntaxParser parses the words of a syntax. A closing bracket or a bar ends a sequence, and is consumed by the caller.
+type syntaxParser struct {
+	words    []string
+	float    bool   // the argument increment is a double
+	bits     bool   // the argument value is an integer
+	limit    string // the kind of min and max
+	blocking bool   // the argument timeout is a double
+	ids      bool   // start and end are stream IDs
 }
 
 // limitKind returns the kind of min and max: scores or names in sorted sets.
@@ -56,21 +56,21 @@ func limitKind(s *Spec) string {
 	return "string"
 }
 
-func (p *syntax) peek() string {
+func (p *syntaxParser) peek() string {
 	if len(p.words) == 0 {
 		return ""
 	}
 	return p.words[0]
 }
 
-func (p *syntax) next() string {
+func (p *syntaxParser) next() string {
 	word := p.peek()
 	p.words = p.words[min(1, len(p.words)):]
 	return word
 }
 
 // sequence reads arguments up to the end, a closing bracket or a bar.
-func (p *syntax) sequence() []argument {
+func (p *syntaxParser) sequence() []argument {
 	var list []argument
 	for {
 		switch word := p.peek(); {
@@ -79,24 +79,24 @@ func (p *syntax) sequence() []argument {
 		case word == "...":
 			p.next()
 			if len(list) > 0 {
-				list = []argument{grouped(list)}
+				list = []argument{asBlock(list)}
 				list[0].multiple = true
 			}
 		case word == "[" || word == "<":
 			p.next()
-			list = joined(list, p.group(word == "["))
+			list = appendArgument(list, p.group(word == "["))
 		case isToken(word):
 			p.next()
-			list = append(list, p.tokened(word))
+			list = append(list, p.tokenArgument(word))
 		default:
 			p.next()
-			list = append(list, p.valued(word))
+			list = append(list, p.valueArgument(word))
 		}
 	}
 }
 
 // group reads what is between brackets, and the closing bracket.
-func (p *syntax) group(optional bool) argument {
+func (p *syntaxParser) group(optional bool) argument {
 	choices := [][]argument{p.sequence()}
 	for p.peek() == "|" {
 		p.next()
@@ -105,10 +105,10 @@ func (p *syntax) group(optional bool) argument {
 	p.next()
 	a := argument{kind: "oneof"}
 	if len(choices) == 1 {
-		a = grouped(choices[0])
+		a = asBlock(choices[0])
 	} else {
 		for _, c := range choices {
-			a.list = append(a.list, grouped(c))
+			a.list = append(a.list, asBlock(c))
 		}
 		a.name = oneofName(a.list)
 	}
@@ -116,12 +116,12 @@ func (p *syntax) group(optional bool) argument {
 	return a
 }
 
-// tokened returns a token with the values that follow it.
-func (p *syntax) tokened(token string) argument {
+// tokenArgument returns a token with the values that follow it.
+func (p *syntaxParser) tokenArgument(token string) argument {
 	var values []argument
-	for word := p.peek(); word != "" && word != "..." && !isMark(word) && !isToken(word); word = p.peek() {
+	for word := p.peek(); word != "" && word != "..." && !isPunctuation(word) && !isToken(word); word = p.peek() {
 		p.next()
-		values = append(values, p.valued(word))
+		values = append(values, p.valueArgument(word))
 	}
 	if len(values) == 0 && p.peek() == "<" {
 		p.next()
@@ -132,12 +132,12 @@ func (p *syntax) tokened(token string) argument {
 	if len(values) == 0 {
 		return argument{name: strings.ToLower(token), kind: "pure-token", token: token}
 	}
-	a := grouped(values)
+	a := asBlock(values)
 	a.token = token
 	return a
 }
 
-func (p *syntax) valued(name string) argument {
+func (p *syntaxParser) valueArgument(name string) argument {
 	kind := "string"
 	switch {
 	case isKeyName(name):
@@ -149,7 +149,7 @@ func (p *syntax) valued(name string) argument {
 		kind = "pattern"
 	case strings.HasPrefix(name, "unix-time"):
 		kind = "unix-time"
-	case slices.Contains(strings.Fields("longitude latitude radius width height score float"), name), name == "increment" && p.float, name == "timeout" && p.waits:
+	case slices.Contains(strings.Fields("longitude latitude radius width height score float"), name), name == "increment" && p.float, name == "timeout" && p.blocking:
 		kind = "double"
 	case name == "value" && p.bits, slices.Contains(strings.Fields("count cursor offset start end stop seconds milliseconds increment decrement index index1 index2 "+
 		"numkeys numfields limit db destination-db bit len rank num-matches weight id-ms ttl-ms revision rev n port replicas integer exactly timeout numlocal numreplicas"), name):
@@ -158,20 +158,20 @@ func (p *syntax) valued(name string) argument {
 	return argument{name: name, kind: kind}
 }
 
-// grouped returns a list as one argument, which is a block unless the list has only one.
-func grouped(list []argument) argument {
+// asBlock returns a list as one argument, which is a block unless the list has only one element.
+func asBlock(list []argument) argument {
 	if len(list) == 1 {
 		return list[0]
 	}
 	return argument{name: joinedNames(list), kind: "block", list: list}
 }
 
-// joined appends an argument to a list. In "key value [key value ...]" the bracket means that what comes before it may be repeated, so both
+// appendArgument appends an argument to a list. In "key value [key value ...]" the bracket means that what comes before it may be repeated, so both
 // become one argument. In "FIELDS numfields field [field ...]" it repeats the last part of the token's block.
-func joined(list []argument, a argument) []argument {
+func appendArgument(list []argument, a argument) []argument {
 	if last := len(list) - 1; a.optional && a.multiple && last >= 0 && list[last].kind == "block" && list[last].token != "" {
 		block := list[last]
-		if block.list = joined(slices.Clone(block.list), a); !block.list[len(block.list)-1].optional {
+		if block.list = appendArgument(slices.Clone(block.list), a); !block.list[len(block.list)-1].optional {
 			block.name = strings.ToLower(block.token)
 			return append(list[:last], block)
 		}
@@ -181,7 +181,7 @@ func joined(list []argument, a argument) []argument {
 		n = len(a.list) // they are in the list without a block of their own
 	}
 	if a.optional && a.multiple && n <= len(list) {
-		before := grouped(slices.Clone(list[len(list)-n:]))
+		before := asBlock(slices.Clone(list[len(list)-n:]))
 		if before.name == a.name && before.kind == a.kind && (a.token == before.token || a.token == "") {
 			a.optional, a.multipleToken, a.token = false, a.token != "", before.token
 			list = list[:len(list)-n]
@@ -214,28 +214,28 @@ func joinedNames(list []argument) string {
 
 // isToken reports whether a word is sent as it is written, and not the name of a value.
 func isToken(word string) bool {
-	return word == strings.ToUpper(word) && !isMark(word) && word != "..."
+	return word == strings.ToUpper(word) && !isPunctuation(word) && word != "..."
 }
 
-func isMark(word string) bool { return len(word) == 1 && strings.Contains("[]<>|", word) }
+func isPunctuation(word string) bool { return len(word) == 1 && strings.Contains("[]<>|", word) }
 
 func isKeyName(name string) bool {
 	return slices.Contains(strings.Fields("key key1 key2 newkey source sourcekey destination destkey dst src"), name)
 }
 
 // numberKeys sets the index of the key specification for each key. The last specification serves all further keys.
-func numberKeys(list []argument, specs int, met *int) {
+func numberKeys(list []argument, specs int, seen *int) {
 	for i := range list {
 		if list[i].kind == "key" {
-			list[i].keySpec = min(*met, specs-1)
-			*met++
+			list[i].keySpec = min(*seen, specs-1)
+			*seen++
 		}
-		numberKeys(list[i].list, specs, met)
+		numberKeys(list[i].list, specs, seen)
 	}
 }
 
-// shown returns a list of arguments as COMMAND DOCS shows them.
-func shown(list []argument) resp.Value {
+// argumentsReply returns a list of arguments as COMMAND DOCS shows them.
+func argumentsReply(list []argument) resp.Value {
 	values := make([]resp.Value, len(list))
 	for i, a := range list {
 		pairs := []resp.Value{
@@ -251,7 +251,7 @@ func shown(list []argument) resp.Value {
 			pairs = append(pairs, resp.BulkString("flags"), statuses(flags))
 		}
 		if len(a.list) > 0 {
-			pairs = append(pairs, resp.BulkString("arguments"), shown(a.list))
+			pairs = append(pairs, resp.BulkString("arguments"), argumentsReply(a.list))
 		}
 		values[i] = resp.Map(pairs...)
 	}

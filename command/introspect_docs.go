@@ -21,7 +21,7 @@ func DocsAll(t *Table) resp.Value {
 func DocsOf(t *Table, names [][]byte) resp.Value {
 	var pairs []resp.Value
 	for _, name := range names {
-		if s, full := t.Named(name); s != nil {
+		if s, full := t.LookupFullName(name); s != nil {
 			pairs = append(pairs, resp.BulkString(full), Docs(s, full))
 		}
 	}
@@ -41,7 +41,7 @@ func Docs(s *Spec, full string) resp.Value {
 	text("group", s.Group)
 	text("complexity", s.Complexity)
 	if arguments := s.arguments(); len(arguments) > 0 {
-		pairs = append(pairs, resp.BulkString("arguments"), shown(arguments))
+		pairs = append(pairs, resp.BulkString("arguments"), argumentsReply(arguments))
 	}
 	if len(s.Sub) > 0 {
 		var subs []resp.Value

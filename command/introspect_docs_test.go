@@ -75,7 +75,7 @@ func argumentsDiffer() []string {
 
 // TestDocsLikeRedis compares COMMAND DOCS of every command that Redis has: the texts, and the arguments without their history.
 func TestDocsLikeRedis(t *testing.T) {
-	redis := startOriginal(t)
+	redis := startRedis(t)
 	table := NewTable(Families()...)
 	for _, s := range table.Public() {
 		name := strings.ToLower(s.Name)

@@ -14,24 +14,24 @@ import (
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
-// original is a connection to a real redis-server that speaks RESP3.
-type original struct {
+// redisConn is a connection to a real redis-server that speaks RESP3.
+type redisConn struct {
 	t    *testing.T
 	conn net.Conn
 	r    *bufio.Reader
 }
 
-// startOriginal starts a redis-server on a unix socket, and skips the test where there is none.
-func startOriginal(t *testing.T) *original {
+// startRedis starts a redis-server on a unix socket, and skips the test where there is none.
+func startRedis(t *testing.T) *redisConn {
 	t.Helper()
 	conn := redistest.Start(t, "--save", "").Dial(t)
-	o := &original{t: t, conn: conn, r: bufio.NewReader(conn)}
+	o := &redisConn{t: t, conn: conn, r: bufio.NewReader(conn)}
 	o.do("HELLO", "3")
 	return o
 }
 
 // do sends a command and returns its reply as a node.
-func (o *original) do(args ...string) node {
+func (o *redisConn) do(args ...string) node {
 	o.t.Helper()
 	request := resp.AppendHeader(nil, '*', len(args))
 	for _, arg := range args {
@@ -124,7 +124,7 @@ var infoDiffers = map[string]string{
 
 // TestInfoLikeRedis compares COMMAND INFO of every command that Redis has, one element at a time.
 func TestInfoLikeRedis(t *testing.T) {
-	redis := startOriginal(t)
+	redis := startRedis(t)
 	table := NewTable(Families()...)
 	elements := []string{"name", "arity", "flags", "first key", "last key", "key step", "categories", "tips", "key specs", "subcommands"}
 	for _, s := range table.Public() {
@@ -164,7 +164,7 @@ func TestInfoLikeRedis(t *testing.T) {
 
 // TestKeysLikeRedis compares COMMAND GETKEYS and GETKEYSANDFLAGS, errors included.
 func TestKeysLikeRedis(t *testing.T) {
-	redis := startOriginal(t)
+	redis := startRedis(t)
 	table := NewTable(Families()...)
 	for _, line := range []string{
 		"get a", "GET a b", "get a b", "nosuch a", "dbsize a", "randomkey a", "set a", "mset a 1 b 2", "mset a 1 b", "set a b", "set a b get", "set a b px 1 GET",
@@ -179,8 +179,8 @@ func TestKeysLikeRedis(t *testing.T) {
 		for i, a := range args {
 			raw[i] = []byte(a)
 		}
-		if table.called(raw) == nil && table.Lookup(raw[0]) == nil && args[0] != "nosuch" {
-			continue // a family that is not ours yet
+		if table.resolve(raw) == nil && table.Lookup(raw[0]) == nil && args[0] != "nosuch" {
+			continue // a family that is not implemented
 		}
 		for sub, ours := range map[string]func(*Table, [][]byte) resp.Value{"GETKEYS": GetKeys, "GETKEYSANDFLAGS": GetKeysAndFlags} {
 			got := nodeOf(t, ours(table, raw)).String()
@@ -193,7 +193,7 @@ func TestKeysLikeRedis(t *testing.T) {
 
 // TestListLikeRedis compares COMMAND LIST and its filters on the commands both have.
 func TestListLikeRedis(t *testing.T) {
-	redis := startOriginal(t)
+	redis := startRedis(t)
 	table := NewTable(Families()...)
 	common := map[string]bool{}
 	all := map[string]bool{}

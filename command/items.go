@@ -5,62 +5,61 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// items gathers a reply that is a list of any length. On the pool, where the long ones are made, it encodes each value at once, since a long
-// list of values would take twice the memory of the reply. Elsewhere it keeps the values, which alias the store. The zero value keeps them.
-type items struct {
+// listReply collects a reply that is a list of any length. On the worker pool, where long replies are built, it encodes each value at once, since a list of values would take twice the memory of the reply. Elsewhere it stores the values, which alias the store. The zero value stores them.
+type listReply struct {
 	list    []resp.Value
-	encoded *resp.Reply // instead of list
+	encoded *resp.Reply // if not nil, used instead of list
 	proto   resp.Protocol
 	n       int
 }
 
-// items begins a list of about n values. It uses the buffer of long.
-func (c *ReadCall) items(n int) items {
+// newListReply starts a list of about n values. It uses the same buffer as startReply.
+func (c *ReadCall) newListReply(n int) listReply {
 	if c.onPool() {
-		return items{encoded: c.long(), proto: c.Proto}
+		return listReply{encoded: c.startReply(), proto: c.Proto}
 	}
-	return items{list: c.list(n)}
+	return listReply{list: c.newList(n)}
 }
 
-// moreItems is items with a buffer of its own, for a reply with several lists.
-func (c *ReadCall) moreItems() items {
+// extraListReply is like newListReply but has its own buffer, for a reply with several lists.
+func (c *ReadCall) extraListReply() listReply {
 	if !c.onPool() {
-		return items{}
+		return listReply{}
 	}
-	return encodedItems(c.Proto, c.reply.Most)
+	return encodedListReply(c.Proto, c.reply.Most)
 }
 
-// items begins a list of about n values. A long one is encoded at once, unless a script reads it.
-func (c *WriteCall) items(n int) items {
-	const encodedLeast = 1000
-	if n < encodedLeast || c.Later == nil {
-		return items{list: make([]resp.Value, 0, n)}
+// newListReply starts a list of about n values. A long list is encoded at once, unless it goes to a script.
+func (c *WriteCall) newListReply(n int) listReply {
+	const encodeMin = 1000
+	if n < encodeMin || c.Deferrer == nil {
+		return listReply{list: make([]resp.Value, 0, n)}
 	}
-	return encodedItems(c.Proto, 0)
+	return encodedListReply(c.Proto, 0)
 }
 
-func encodedItems(p resp.Protocol, most int64) items {
-	reply := &resp.Reply{Most: most}
+func encodedListReply(p resp.Protocol, limit int64) listReply {
+	reply := &resp.Reply{Most: limit}
 	reply.Reset(p)
-	return items{encoded: reply, proto: p}
+	return listReply{encoded: reply, proto: p}
 }
 
-// onPool reports whether the reply is for a client, and may be made without the lock.
-func (c *ReadCall) onPool() bool { return c.View.Pauses && !c.inScript }
+// onPool reports whether the reply goes to a client and may be built without the store's lock.
+func (c *ReadCall) onPool() bool { return c.View.MayPause && !c.inScript }
 
-func (l *items) add(v resp.Value) {
+func (l *listReply) add(v resp.Value) {
 	if l.n++; l.encoded == nil {
 		l.list = append(l.list, v)
 		return
 	}
 	l.encoded.Put(v)
-	if most := l.encoded.Most; most > 0 && l.encoded.Len() > most {
+	if limit := l.encoded.Most; limit > 0 && l.encoded.Len() > limit {
 		panic(resp.ErrTooLong)
 	}
 }
 
 // addArray adds an array of a few values. It does not keep the slice.
-func (l *items) addArray(values ...resp.Value) {
+func (l *listReply) addArray(values ...resp.Value) {
 	if l.encoded == nil {
 		l.add(resp.Array(append([]resp.Value(nil), values...)...))
 		return
@@ -73,7 +72,7 @@ func (l *items) addArray(values ...resp.Value) {
 }
 
 // addPair adds two values, which are an array of their own in RESP3.
-func (l *items) addPair(a, b resp.Value, p resp.Protocol) {
+func (l *listReply) addPair(a, b resp.Value, p resp.Protocol) {
 	if p == resp.RESP3 {
 		l.addArray(a, b)
 		return
@@ -83,7 +82,7 @@ func (l *items) addPair(a, b resp.Value, p resp.Protocol) {
 }
 
 // addMember adds a member of a sorted set, with or without its score.
-func (l *items) addMember(m keyspace.Scored, scores bool, p resp.Protocol) {
+func (l *listReply) addMember(m keyspace.Scored, scores bool, p resp.Protocol) {
 	if scores {
 		l.addPair(resp.Bulk(m.Name), resp.Double(m.Score), p)
 	} else {
@@ -91,33 +90,33 @@ func (l *items) addMember(m keyspace.Scored, scores bool, p resp.Protocol) {
 	}
 }
 
-func (l *items) array() resp.Value {
+func (l *listReply) array() resp.Value {
 	if l.encoded == nil {
 		return resp.Array(l.list...)
 	}
-	return l.behind('*')
+	return l.withHeader('*')
 }
 
-func (l *items) set() resp.Value {
+func (l *listReply) set() resp.Value {
 	switch {
 	case l.encoded == nil:
 		return resp.Set(l.list...)
 	case l.proto == resp.RESP3:
-		return l.behind('~')
+		return l.withHeader('~')
 	}
-	return l.behind('*')
+	return l.withHeader('*')
 }
 
-func (l *items) behind(mark byte) resp.Value {
+func (l *listReply) withHeader(mark byte) resp.Value {
 	return resp.Joined(resp.Raw(resp.AppendHeader(nil, mark, l.n)), l.encoded.Value())
 }
 
 // arrayOf replies with n values. value may run without the lock: see keyspace.View.Unlocked.
 func (c *ReadCall) arrayOf(n int, value func(i int) resp.Value) resp.Value {
-	if c.View.TooLong(n) {
+	if c.View.DeferIfLong(n) {
 		return resp.None
 	}
-	list := c.items(n)
+	list := c.newListReply(n)
 	c.View.Unlocked(func() {
 		for i := range n {
 			list.add(value(i))

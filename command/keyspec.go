@@ -8,15 +8,15 @@ type KeySpec struct {
 	Access  string // as COMMAND shows it: "RW access update"
 	Notes   string
 	Index   int    // the argument at which the search begins; 0 if Keyword applies
-	Keyword string // the search begins behind this word; without Index and Keyword, only code can find the keys
-	From    int    // the argument from which Keyword is searched for; if negative, it counts from the end and the search goes backwards
-	Last    int    // the last key of a range, counted from where it begins, or from the end if negative
-	Step    int    // from one key of a range, or of counted keys, to the next; 0 is 1
-	Limit   int    // of a range with Last -1: the keys are the first 1/Limit of the remaining arguments; 0 is all of them
+	Keyword string // the search starts after this word; if neither Index nor Keyword is set, only code can find the keys
+	From    int    // the argument at which the search for Keyword starts; if negative, it counts from the end and the search goes backward
+	Last    int    // the last key of a range, relative to its start, or to the end of the arguments if negative
+	Step    int    // the distance between two keys; 0 means 1
+	Limit   int    // for a range with Last -1: the keys are the first 1/Limit of the remaining arguments; 0 means all of them
 	Counted bool   // the argument at which the search begins is the number of keys, which follow it
 }
 
-// keyAccess returns the words of access in the order in which replies have them.
+// keyAccess returns the access flags in the order in which they appear in replies.
 func keyAccess() []string {
 	return []string{"RO", "RW", "OW", "RM", "access", "update", "insert", "delete", "not_key", "incomplete", "variable_flags"}
 }
@@ -27,26 +27,26 @@ func (k Keys) As(access string) Keys {
 	return k
 }
 
-// Noted adds an explanation to the access.
-func (k Keys) Noted(notes string) Keys {
+// WithNotes adds an explanation to the access.
+func (k Keys) WithNotes(notes string) Keys {
 	k.Notes = notes
 	return k
 }
 
-// Varies sets a function for what a command does with its keys, if that depends on the arguments.
-func (k Keys) Varies(access func(args [][]byte) string) Keys {
-	k.AccessBy = access
+// WithAccessFunc sets a function for what a command does with its keys, if that depends on the arguments.
+func (k Keys) WithAccessFunc(access func(args [][]byte) string) Keys {
+	k.AccessFunc = access
 	return k
 }
 
-// With sets key specifications that cannot be derived from k.
-func (k Keys) With(specs ...KeySpec) Keys {
+// WithSpecs sets key specifications that cannot be derived from k.
+func (k Keys) WithSpecs(specs ...KeySpec) Keys {
 	k.Specs = specs
 	return k
 }
 
 // any reports whether there are keys at all.
-func (k Keys) any() bool { return k.First > 0 || k.Counted > 0 || k.Find != nil }
+func (k Keys) any() bool { return k.First > 0 || k.NumKeysAt > 0 || k.Find != nil }
 
 // keySpecs returns the key specifications of s, declared or derived.
 func (s *Spec) keySpecs() []KeySpec {
@@ -56,11 +56,11 @@ func (s *Spec) keySpecs() []KeySpec {
 	}
 	derived := KeySpec{Access: k.Access, Notes: k.Notes}
 	if derived.Access == "" {
-		derived.Access = s.usualAccess()
+		derived.Access = s.defaultAccess()
 	}
 	switch {
-	case k.Counted > 0:
-		derived.Index, derived.Counted = k.Counted, true
+	case k.NumKeysAt > 0:
+		derived.Index, derived.Counted = k.NumKeysAt, true
 	case k.First > 0:
 		derived.Index, derived.Last, derived.Step = k.First, k.Last, k.Step
 		if k.Last > 0 {
@@ -70,7 +70,7 @@ func (s *Spec) keySpecs() []KeySpec {
 	return []KeySpec{derived}
 }
 
-func (s *Spec) usualAccess() string {
+func (s *Spec) defaultAccess() string {
 	if s.Writes() {
 		return "RW update"
 	}
@@ -114,9 +114,8 @@ func (ks *KeySpec) begin(args [][]byte) int {
 	return 0
 }
 
-// miscounted reports whether the number of keys is one that the command itself refuses, such as "+1". Redis still finds keys for it, by
-// older code without key specifications: that code does not know what the keys are used for, and puts a destination last.
-func (s *Spec) miscounted(args [][]byte) bool {
+// hasInvalidNumKeys reports whether the command itself rejects its number of keys, such as "+1". Redis still finds keys in that case, with older code that has no key specifications. That code does not know what the keys are used for, and lists a destination last.
+func (s *Spec) hasInvalidNumKeys(args [][]byte) bool {
 	for _, ks := range s.keySpecs() {
 		if begin := ks.begin(args); ks.Counted && begin < len(args) {
 			_, ok := parseInt(args[begin])
@@ -128,11 +127,11 @@ func (s *Spec) miscounted(args [][]byte) bool {
 
 // accessOf returns what the command does with the key at position p of args.
 func (s *Spec) accessOf(p int, args [][]byte) string {
-	if s.miscounted(args) {
+	if s.hasInvalidNumKeys(args) {
 		return ""
 	}
-	if s.Keys.AccessBy != nil {
-		return s.Keys.AccessBy(args)
+	if s.Keys.AccessFunc != nil {
+		return s.Keys.AccessFunc(args)
 	}
 	specs := s.keySpecs()
 	for i := range specs {
@@ -140,5 +139,5 @@ func (s *Spec) accessOf(p int, args [][]byte) string {
 			return specs[i].Access
 		}
 	}
-	return specs[len(specs)-1].Access // optional keys, which only code finds, have the last specification
+	return specs[len(specs)-1].Access // optional keys, which only code can find, use the last specification
 }

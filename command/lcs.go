@@ -28,10 +28,10 @@ func lcs(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if !keyspace.LCSFits(a.Len, b.Len) { // before they are read from disk
+	if !keyspace.LCSFits(a.Len, b.Len) { // checked before the values are read from disk
 		return resp.None, errLCSMemory
 	}
-	text, matches, err := c.View.LCS(valueOrNothing(c.View, a, hasA), valueOrNothing(c.View, b, hasB))
+	text, matches, err := c.View.LCS(valueOrEmpty(c.View, a, hasA), valueOrEmpty(c.View, b, hasB))
 	switch {
 	case err != nil:
 		return resp.None, err
@@ -43,9 +43,9 @@ func lcs(c *ReadCall) (resp.Value, error) {
 	return resp.Bulk(text), nil
 }
 
-// valueOrNothing returns the value of a string, which is empty if there is none.
-func valueOrNothing(view *keyspace.View, it mvcc.Item, there bool) []byte {
-	if !there {
+// valueOrEmpty returns the value of a string, or nil if the key does not exist.
+func valueOrEmpty(view *keyspace.View, it mvcc.Item, exists bool) []byte {
+	if !exists {
 		return nil
 	}
 	return view.Value(it)

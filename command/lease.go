@@ -20,24 +20,24 @@ func leaseCommands() []Spec {
 	return []Spec{
 		sub(Spec{Name: "GRANT", Syntax: "ttl-ms [ID id]",
 			Summary:    "Make a lease with a time to live in milliseconds and return its id, which is random unless given.",
-			Complexity: "O(log(N)) with N being the number of leases.", Arity: Between(3, 5), Flags: Fast | DenyOOM | OneShard,
+			Complexity: "O(log(N)) with N being the number of leases.", Arity: Between(3, 5), Flags: Fast | DenyOOM | SingleShardOnly,
 			Write: leaseGrant}),
 		sub(Spec{Name: "KEEPALIVE", Syntax: "id",
 			Summary:    "Give a lease its full time to live again; return that time in milliseconds.",
 			Complexity: "O(log(N)) with N being the number of leases.", Arity: Exactly(3), Flags: Fast,
-			Leases: leaseNamed, Write: leaseKeepAlive}),
+			Leases: leaseOfSubcommand, Write: leaseKeepAlive}),
 		sub(Spec{Name: "REVOKE", Syntax: "id",
 			Summary:    "End a lease and delete its keys in one revision; return the number of keys.",
 			Complexity: "O(N) with N being the number of keys attached.", Arity: Exactly(3), Write: leaseRevoke}),
 		sub(Spec{Name: "TTL", Syntax: "id [KEYS]",
 			Summary:    "Return the remaining and the granted time of a lease in milliseconds, and the keys attached to it.",
-			Complexity: "O(1), with KEYS O(N) with N being the number of keys attached.", Arity: Between(3, 4), Flags: PresentOnly, Read: leaseTTL}),
+			Complexity: "O(1), with KEYS O(N) with N being the number of keys attached.", Arity: Between(3, 4), Flags: NoHistory, Read: leaseTTL}),
 		sub(Spec{Name: "LIST", Summary: "List the ids of all leases.",
-			Complexity: "O(N) with N being the number of leases.", Arity: Exactly(2), Flags: Long | PresentOnly, Read: leaseList}),
+			Complexity: "O(N) with N being the number of leases.", Arity: Exactly(2), Flags: LongRead | NoHistory, Read: leaseList}),
 		sub(Spec{Name: "ATTACH", Syntax: "id key [key ...]",
 			Summary:    "Attach keys to a lease, which replaces any other deadline; return how many were not attached before.",
 			Complexity: "O(N) with N being the number of keys.", Arity: AtLeast(4), Keys: KeysFromTo(3, -1, 1), Flags: Fast,
-			Leases: leaseNamed, Write: leaseAttach}),
+			Leases: leaseOfSubcommand, Write: leaseAttach}),
 		sub(Spec{Name: "DETACH", Syntax: "key [key ...]",
 			Summary:    "Detach keys from their lease, so that they stay when it ends; return how many were attached.",
 			Complexity: "O(N) with N being the number of keys.", Arity: AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Fast,
@@ -100,14 +100,14 @@ func leaseRevoke(c *WriteCall) (resp.Value, error) {
 	return resp.Int(int64(keys)), nil
 }
 
-// revokeAs is RevokeAs. Only the state at this place of the log tells which keys the lease has.
+// revokeAs is the handler of RevokeAs. The keys of the lease are only known at this position of the log.
 func revokeAs(c *WriteCall) (resp.Value, error) {
 	id, err := c.leaseID(2)
 	if err != nil {
 		return resp.None, err
 	}
 	if rights := c.Scripting.rights(c.Tx.UserLine(string(c.At(1)))); rights != nil {
-		if err := c.judgeLeased(c.Scripting.Table, rights, "lease|revoke", c.Tx.LeaseKeys(id), acl.WriteKey); err != nil {
+		if err := c.checkLeaseKeys(c.Scripting.Table, rights, "lease|revoke", c.Tx.LeaseKeys(id), acl.WriteKey); err != nil {
 			return resp.None, err
 		}
 	}
@@ -117,8 +117,8 @@ func revokeAs(c *WriteCall) (resp.Value, error) {
 // ErrKeyDenied refuses a command on a key that its user may not use in this way.
 const ErrKeyDenied Error = "NOPERM this user has no permissions to access one of the keys used as arguments"
 
-// judgeLeased returns an error unless rights allow the named command on all keys of a lease.
-func (c *Caller) judgeLeased(t *Table, rights *acl.Rights, name string, keys []keyspace.LeaseKey, need acl.Access) error {
+// checkLeaseKeys returns an error unless rights allow the named command on all keys of a lease.
+func (c *Caller) checkLeaseKeys(t *Table, rights *acl.Rights, name string, keys []keyspace.LeaseKey, need acl.Access) error {
 	names, uses := make([][]byte, len(keys)), make([]acl.Use, len(keys))
 	for i := range keys {
 		names[i], uses[i] = keys[i].Key, acl.Use{At: i, For: need}
@@ -154,7 +154,7 @@ func leaseTTL(c *ReadCall) (resp.Value, error) {
 	if c.Len() > 3 {
 		keys := c.View.LeaseKeys(id)
 		if c.Rights != nil {
-			if err := c.judgeLeased(c.Scripting.Table, c.Rights, "lease|ttl", keys, acl.ReadKey); err != nil {
+			if err := c.checkLeaseKeys(c.Scripting.Table, c.Rights, "lease|ttl", keys, acl.ReadKey); err != nil {
 				return resp.None, err
 			}
 		}

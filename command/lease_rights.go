@@ -9,11 +9,9 @@ import (
 	"github.com/redoubt-db/redoubt/txn"
 )
 
-// As in etcd, a user may renew a lease or attach a key to it only if it may write all keys that the
-// lease has. Otherwise it could keep another user's lock alive, or attach a key that stops the
-// owner from revoking. Only apply knows those keys, so such a command is proposed inside LeaseAs.
+// As in etcd, a user may renew a lease or attach a key to it only if the user may write all keys of the lease. Otherwise it could keep another user's lock alive, or attach a key that prevents the owner from revoking the lease. Only apply knows those keys, so such a command is proposed inside LeaseAs.
 
-// leaseAs is LeaseAs.
+// leaseAs is the handler of LeaseAs.
 func leaseAs(c *WriteCall) (resp.Value, error) {
 	whole, inner, table := c.args, c.args[2:], c.Scripting.Table
 	spec, name := table.Lookup(inner[0]), ""
@@ -23,7 +21,7 @@ func leaseAs(c *WriteCall) (resp.Value, error) {
 	switch {
 	case spec == nil || spec.Leases == nil || !spec.Arity.Allows(len(inner)):
 		return resp.None, errSyntax
-	case c.Tx.Slots() != nil: // the group has become a shard since, and LeaseAs declares no keys
+	case c.Tx.Slots() != nil: // the group has become a shard in the meantime, and LeaseAs declares no keys
 		return resp.None, ErrMoving
 	}
 	if rights := c.Scripting.rights(c.Tx.UserLine(string(whole[1]))); rights != nil {
@@ -39,23 +37,22 @@ func leaseAs(c *WriteCall) (resp.Value, error) {
 	return spec.Write(c)
 }
 
-// refuseLeases is the same check for a command of a script. Each lease is checked once in a run,
-// since the script can add or remove only keys that its user may write.
-func (j *judged) refuseLeases(spec *Spec, argv [][]byte) error {
+// checkLeases does the same check for a command that a script calls. Each lease is checked once per run, since the script can only add or remove keys that its user may write.
+func (j *checkedCommands) checkLeases(spec *Spec, argv [][]byte) error {
 	if spec.Leases == nil || j.Tx == nil || !j.Tx.Since(keyspace.SemanticsOfRelease4) {
 		return nil
 	}
 	for _, id := range spec.Leases(argv) {
-		allowed, checked := j.leases[id]
+		allowed, checked := j.leaseAllowed[id]
 		if !checked && j.Tx.HasLease(id) {
-			key, found := forbiddenKey(j.Tx, j.Table, j.by.Rights, j.nameOf(spec, argv), id)
-			if found && len(j.by.Denials) < denialsMax {
-				j.by.Denials = append(j.by.Denials, Denial{acl.KeyPermission, key, true})
+			key, found := forbiddenKey(j.Tx, j.Table, j.caller.Rights, j.fullNameOf(spec, argv), id)
+			if found && len(j.caller.Denials) < denialsMax {
+				j.caller.Denials = append(j.caller.Denials, Denial{acl.KeyPermission, key, true})
 			}
-			if j.leases == nil {
-				j.leases = map[uint64]bool{}
+			if j.leaseAllowed == nil {
+				j.leaseAllowed = map[uint64]bool{}
 			}
-			allowed, checked, j.leases[id] = !found, true, !found
+			allowed, checked, j.leaseAllowed[id] = !found, true, !found
 		}
 		if checked && !allowed {
 			return errUserKey
@@ -64,8 +61,7 @@ func (j *judged) refuseLeases(spec *Spec, argv [][]byte) error {
 	return nil
 }
 
-// forbiddenKey finds a key of a lease that rights allow neither the named command nor SET to write.
-// Which key it returns differs between members; whether there is one does not.
+// forbiddenKey finds a key of a lease that the user may write neither with the named command nor with SET. Members may return different keys, but they agree on whether there is one.
 func forbiddenKey(tx *keyspace.Tx, t *Table, rights *acl.Rights, name string, lease uint64) (key string, found bool) {
 	named, _ := t.ACL().ID(name)
 	set, _ := t.ACL().ID("set")
@@ -83,8 +79,8 @@ func forbiddenKey(tx *keyspace.Tx, t *Table, rights *acl.Rights, name string, le
 	return "", false
 }
 
-// leaseNamed is Spec.Leases of a subcommand of LEASE.
-func leaseNamed(argv [][]byte) []uint64 {
+// leaseOfSubcommand is Spec.Leases of a subcommand of LEASE.
+func leaseOfSubcommand(argv [][]byte) []uint64 {
 	if id, err := args(argv).leaseID(2); err == nil {
 		return []uint64{id}
 	}
@@ -99,10 +95,10 @@ func leaseOfSet(argv [][]byte) []uint64 {
 	var s setCall
 	c := &WriteCall{}
 	c.args = argv
-	if !s.options(c) || s.lease == 0 {
+	if !s.options(c) || s.leaseAt == 0 {
 		return nil
 	}
-	if id, err := c.Unsigned(s.lease); err == nil {
+	if id, err := c.Unsigned(s.leaseAt); err == nil {
 		return []uint64{id}
 	}
 	return nil

@@ -44,7 +44,7 @@ func TestLease(t *testing.T) {
 	`)
 }
 
-func TestLeaseEnds(t *testing.T) {
+func TestLeaseExpires(t *testing.T) {
 	runLines(t, `
 		LEASE GRANT 100 ID 7 = 7
 		MSET a 1 b 2 = OK
@@ -107,7 +107,7 @@ func TestLeaseArguments(t *testing.T) {
 		LEASE TTL 1 FOO = ERR syntax error
 		LEASE TTL 2 = NOLEASE no such lease
 	`)
-	s := newStage(t)
+	s := newFixture(t)
 	one, two := s.do("LEASE GRANT 100"), s.do("LEASE GRANT 100 ID 0")
 	if one == two || strings.HasPrefix(one, "-") || one == "0" {
 		t.Errorf("LEASE GRANT chose %s and %s", one, two)

@@ -61,7 +61,7 @@ func Lists() []Spec {
 		{Name: "LREM", Syntax: "key count element",
 			Summary: "Remove elements from a list", Since: "1.0.0", Group: "list",
 			Complexity: "O(N+M) where N is the length of the list and M is the number of elements removed.",
-			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), ACL: acl.List, Write: lRem, Idle: lRemNothing},
+			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), ACL: acl.List, Write: lRem, NoOp: lRemNoOp},
 		{Name: "LPOS", Syntax: "key element [RANK rank] [COUNT num-matches] [MAXLEN len]",
 			Summary: "Return the index of matching elements on a list", Since: "6.0.6", Group: "list",
 			Complexity: "O(N) where N is the number of elements in the list, for the average case. When searching for elements near the head or the tail of the list, or when the MAXLEN option is provided, the command may run in constant time.",
@@ -161,16 +161,16 @@ func lRange(c *ReadCall) (resp.Value, error) {
 		return resp.Array(), err
 	}
 	from, to, some := keyspace.Span(start, stop, l.Len())
-	if !some || c.View.Long(to-from+1) {
+	if !some || c.View.DeferLongRead(to-from+1) {
 		return resp.Array(), nil
 	}
-	left := to - from + 1
-	reply := c.long()
-	reply.Array(left)
+	remaining := to - from + 1
+	reply := c.startReply()
+	reply.Array(remaining)
 	l.Ascend(from, func(e *mvcc.Element) bool {
 		reply.Bulk(c.View.ElementValue(&l, e))
-		left--
-		return left > 0
+		remaining--
+		return remaining > 0
 	})
 	return reply.Value(), nil
 }
@@ -194,7 +194,7 @@ func lTrim(c *WriteCall) (resp.Value, error) {
 	}
 	l.Trim(start, stop)
 	c.Tx.Notify(keyspace.ClassList, "ltrim", c.At(1))
-	l.Gone()
+	l.NotifyIfDeleted()
 	return resp.OK(), nil
 }
 
@@ -210,7 +210,7 @@ func lRem(c *WriteCall) (resp.Value, error) {
 	removed := l.Remove(count, c.At(3))
 	if removed > 0 {
 		c.Tx.Notify(keyspace.ClassList, "lrem", c.At(1))
-		l.Gone()
+		l.NotifyIfDeleted()
 	}
 	return resp.Int(int64(removed)), nil
 }
@@ -232,9 +232,9 @@ func (a args) lPosOptions() (o lPosOptions, err error) {
 				err = errRank
 			}
 		case a.Is(i, "COUNT"):
-			o.count, err = a.positive(i+1, errLPos)
+			o.count, err = a.nonNegative(i+1, errLPos)
 		case a.Is(i, "MAXLEN"):
-			o.maxLen, err = a.positive(i+1, errLPosMax)
+			o.maxLen, err = a.nonNegative(i+1, errLPosMax)
 		default:
 			err = errSyntax
 		}
@@ -245,11 +245,11 @@ func (a args) lPosOptions() (o lPosOptions, err error) {
 	return o, nil
 }
 
-// positive returns argument i as an integer of at least 0. The error for anything else is outside.
-func (a args) positive(i int, outside Error) (int64, error) {
+// nonNegative parses argument i as an integer of at least 0. It returns errInvalid for anything else.
+func (a args) nonNegative(i int, errInvalid Error) (int64, error) {
 	n, err := a.Int(i)
 	if err != nil || n < 0 {
-		return 0, outside
+		return 0, errInvalid
 	}
 	return n, nil
 }
@@ -260,12 +260,12 @@ func lPos(c *ReadCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	l, ok, err := c.View.Elements(c.At(1), mvcc.List)
-	if err != nil || ok && c.View.TooLong(l.Len()) {
+	if err != nil || ok && c.View.DeferIfLong(l.Len()) {
 		return resp.None, err
 	}
-	var found items
+	var found listReply
 	if o.count >= 0 {
-		found = c.items(0)
+		found = c.newListReply(0)
 	}
 	if ok {
 		o.find(c.View, &l, c.At(2), &found)
@@ -279,7 +279,7 @@ func lPos(c *ReadCall) (resp.Value, error) {
 	return found.list[0], nil
 }
 
-func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte, found *items) {
+func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte, found *listReply) {
 	limit := o.count
 	switch limit {
 	case -1:
@@ -295,7 +295,7 @@ func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte,
 		}
 	}
 	seen := int64(0)
-	look := func(e *mvcc.Element) bool {
+	visit := func(e *mvcc.Element) bool {
 		if view.ElementIs(l, e, item) {
 			if skip == 0 {
 				found.add(resp.Int(index))
@@ -308,9 +308,9 @@ func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte,
 		return int64(found.n) < limit && (o.maxLen == 0 || seen < o.maxLen)
 	}
 	if step > 0 {
-		l.Ascend(0, look)
+		l.Ascend(0, visit)
 	} else {
-		l.Descend(l.Len()-1, look)
+		l.Descend(l.Len()-1, visit)
 	}
-	view.Walked(int(seen))
+	view.ChargeWalk(int(seen))
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// moving has the arguments of LMOVEM and BLMOVEM: how many items move, and between which ends. Items that move to the same end of another
+// moveOptions has the arguments of LMOVEM and BLMOVEM: how many items move, and between which ends. Items that move to the same end of another
 // list arrive in reverse order, unless they move in bulk:
 //
 //	1 2 3 to x y    LEFT LEFT COUNT 2 OBO    2 1 x y    one by one, as with LMOVE
 //	                LEFT LEFT COUNT 2 BULK   1 2 x y
 //	                LEFT RIGHT COUNT 2       x y 1 2    OBO or BULK
-type moving struct {
+type moveOptions struct {
 	from, to keyspace.End
 	n        int
 	exactly  bool // move n items or none
 	bulk     bool
 }
 
-// moving reads the two ends from arguments 3 and 4, and the number of items from argument i on.
-func (a args) moving(i int) (m moving, err error) {
+// moveOptions reads the two ends from arguments 3 and 4, and the number of items from argument i on.
+func (a args) moveOptions(i int) (m moveOptions, err error) {
 	if m.from, err = a.end(3); err != nil {
 		return m, err
 	}
@@ -50,7 +50,7 @@ func (a args) moving(i int) (m moving, err error) {
 }
 
 func lMoveM(c *WriteCall) (resp.Value, error) {
-	m, err := c.moving(5)
+	m, err := c.moveOptions(5)
 	if err != nil {
 		return resp.None, err
 	}
@@ -62,7 +62,7 @@ func lMoveM(c *WriteCall) (resp.Value, error) {
 }
 
 func bLMoveM(c *WriteCall) (resp.Value, error) {
-	m, err := c.moving(6)
+	m, err := c.moveOptions(6)
 	if err != nil {
 		return resp.None, err
 	}
@@ -73,7 +73,7 @@ func bLMoveM(c *WriteCall) (resp.Value, error) {
 }
 
 // moveItems moves the items, and replies with them in the order that they have at their destination.
-func moveItems(c *WriteCall, m moving) (resp.Value, error) {
+func moveItems(c *WriteCall, m moveOptions) (resp.Value, error) {
 	source, err := c.Tx.List(c.At(1))
 	if err != nil {
 		return resp.None, err
@@ -99,7 +99,7 @@ func moveItems(c *WriteCall, m moving) (resp.Value, error) {
 	}
 	c.Tx.Notify(keyspace.ClassList, pushEvent(m.to), c.At(2))
 	c.Tx.Notify(keyspace.ClassList, popEvent(m.from), c.At(1))
-	source.Gone()
+	source.NotifyIfDeleted()
 	reply := make([]resp.Value, len(items))
 	for i, item := range items {
 		reply[i] = resp.Bulk(item)
@@ -116,9 +116,8 @@ func moveTo(dest *keyspace.List, to keyspace.End, items [][]byte) {
 	dest.Push(to, items...)
 }
 
-// moveWithin moves items from one end of a list to the other, or changes their order in place. The list is never empty meanwhile, so its
-// key is not made anew.
-func moveWithin(l *keyspace.List, m moving, items [][]byte) {
+// moveWithin moves items from one end of a list to the other, or reorders them in place. The list never becomes empty, so its key is not recreated.
+func moveWithin(l *keyspace.List, m moveOptions, items [][]byte) {
 	if m.from != m.to {
 		for range items {
 			l.Rotate(m.from, m.to)

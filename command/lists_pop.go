@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// listPops are the commands that take items from lists. Some of them can wait for items.
+// listPops are the commands that remove items from the ends of lists. Some of them can block.
 func listPops() []Spec {
 	const (
 		popCost      = "O(N) where N is the number of elements returned"
@@ -17,14 +17,14 @@ func listPops() []Spec {
 		multiPopCost = "O(N+M) where N is the number of provided keys and M is the number of elements returned."
 	)
 	from := KeyAt(1).As(popAccess)
-	fromTo := KeysFromTo(1, 2, 1).With(KeySpec{Index: 1, Access: popAccess}, KeySpec{Index: 2, Access: pushAccess})
+	fromTo := KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: popAccess}, KeySpec{Index: 2, Access: pushAccess})
 	return []Spec{
 		{Name: "LPOP", Syntax: "key [count]",
 			Summary: "Remove and get the first elements in a list", Since: "1.0.0", Group: "list", Complexity: popCost,
-			Arity: AtLeast(2), Keys: from, Flags: Fast, ACL: acl.List, Write: lPop, Idle: popNothing},
+			Arity: AtLeast(2), Keys: from, Flags: Fast, ACL: acl.List, Write: lPop, NoOp: popNoOp},
 		{Name: "RPOP", Syntax: "key [count]",
 			Summary: "Remove and get the last elements in a list", Since: "1.0.0", Group: "list", Complexity: popCost,
-			Arity: AtLeast(2), Keys: from, Flags: Fast, ACL: acl.List, Write: rPop, Idle: popNothing},
+			Arity: AtLeast(2), Keys: from, Flags: Fast, ACL: acl.List, Write: rPop, NoOp: popNoOp},
 		{Name: "LMOVE", Syntax: "source destination <LEFT | RIGHT> <LEFT | RIGHT>",
 			Summary: "Pop an element from a list, push it to another list and return it", Since: "6.2.0", Group: "list", Complexity: "O(1)",
 			Arity: Exactly(5), Keys: fromTo, Flags: DenyOOM, ACL: acl.List, Write: lMove},
@@ -65,46 +65,46 @@ func popEvent(end keyspace.End) string {
 	return "rpop"
 }
 
-// take pops at most n items from one end of a list, and publishes the event. It returns them as an array.
-func take(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End, n int) (v resp.Value) {
-	if n = min(n, l.Len()); l.Cuts(n) {
-		v = cutOff(c, l, end, n)
+// popItems pops at most n items from one end of a list, and publishes the event. It returns them as an array.
+func popItems(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End, n int) (v resp.Value) {
+	if n = min(n, l.Len()); l.NeedsBulkPop(n) {
+		v = popByTrimming(c, l, end, n)
 	} else {
 		list := make([]resp.Value, n)
 		l.Reserve(n)
 		for i := range list {
-			list[i] = popped(c, l, end)
+			list[i] = popValue(c, l, end)
 		}
 		v = resp.Array(list...)
 	}
 	c.Tx.Notify(keyspace.ClassList, popEvent(end), key)
-	l.Gone()
+	l.NotifyIfDeleted()
 	return v
 }
 
-func cutOff(c *WriteCall, l *keyspace.List, end keyspace.End, n int) resp.Value {
-	if c.Unheard {
-		l.Cut(end, n, nil)
+func popByTrimming(c *WriteCall, l *keyspace.List, end keyspace.End, n int) resp.Value {
+	if c.DiscardReply {
+		l.BulkPop(end, n, nil)
 		return resp.Null()
 	}
 	var reply resp.Reply
 	reply.Reset(c.Proto)
 	reply.Array(n)
-	l.Cut(end, n, reply.Bulk)
+	l.BulkPop(end, n, reply.Bulk)
 	return reply.Value()
 }
 
-// takeOne pops one item from a list that exists, and publishes the event.
-func takeOne(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End) resp.Value {
-	item := popped(c, l, end)
+// popItem pops one item from a list that exists, and publishes the event.
+func popItem(c *WriteCall, l *keyspace.List, key []byte, end keyspace.End) resp.Value {
+	item := popValue(c, l, end)
 	c.Tx.Notify(keyspace.ClassList, popEvent(end), key)
-	l.Gone()
+	l.NotifyIfDeleted()
 	return item
 }
 
-// popped removes the item at one end of a list, which must have one, and returns it for the reply.
-func popped(c *WriteCall, l *keyspace.List, end keyspace.End) resp.Value {
-	if c.Unheard {
+// popValue removes the item at one end of a list, which must have one, and returns it for the reply.
+func popValue(c *WriteCall, l *keyspace.List, end keyspace.End) resp.Value {
+	if c.DiscardReply {
 		l.Drop(end)
 		return resp.Null()
 	}
@@ -123,7 +123,7 @@ func pop(c *WriteCall, end keyspace.End, name string) (resp.Value, error) {
 	n, many := int64(1), c.Len() == 3
 	if many {
 		var err error
-		if n, err = c.positive(2, errNotPositive); err != nil {
+		if n, err = c.nonNegative(2, errNotPositive); err != nil {
 			return resp.None, err
 		}
 	}
@@ -139,9 +139,9 @@ func pop(c *WriteCall, end keyspace.End, name string) (resp.Value, error) {
 		return resp.Array(), nil
 	}
 	if many {
-		return take(c, &l, c.At(1), end, int(min(n, math.MaxInt32))), nil
+		return popItems(c, &l, c.At(1), end, int(min(n, math.MaxInt32))), nil
 	}
-	return takeOne(c, &l, c.At(1), end), nil
+	return popItem(c, &l, c.At(1), end), nil
 }
 
 // end returns argument i as an end of a list.
@@ -155,14 +155,14 @@ func (a args) end(i int) (keyspace.End, error) {
 	return 0, errSyntax
 }
 
-func lMove(c *WriteCall) (resp.Value, error) { return nullFor(moveEnds(c, 0)) }
+func lMove(c *WriteCall) (resp.Value, error) { return nullIfBlocked(moveEnds(c, 0)) }
 
 func rPopLPush(c *WriteCall) (resp.Value, error) {
-	return nullFor(moveItem(c, keyspace.Right, keyspace.Left))
+	return nullIfBlocked(moveItem(c, keyspace.Right, keyspace.Left))
 }
 
-// nullFor replies with null where a command that may wait would wait.
-func nullFor(v resp.Value, err error) (resp.Value, error) {
+// nullIfBlocked replies with null where the blocking variant of a command would block.
+func nullIfBlocked(v resp.Value, err error) (resp.Value, error) {
 	if err == ErrBlocked {
 		return resp.Null(), nil
 	}
@@ -199,7 +199,7 @@ func moveItem(c *WriteCall, from, to keyspace.End) (resp.Value, error) {
 	}
 	dest, err := c.Tx.List(c.At(2))
 	if err != nil {
-		return resp.None, errWrongType // not keyspace.ErrWrongType, for which a waiting client goes on waiting
+		return resp.None, errWrongType // not keyspace.ErrWrongType, which would leave a blocked client waiting
 	}
 	item, _ := source.Peek(from)
 	item = append([]byte{}, item...)
@@ -211,7 +211,7 @@ func moveItem(c *WriteCall, from, to keyspace.End) (resp.Value, error) {
 	}
 	c.Tx.Notify(keyspace.ClassList, pushEvent(to), c.At(2))
 	c.Tx.Notify(keyspace.ClassList, popEvent(from), c.At(1))
-	source.Gone()
+	source.NotifyIfDeleted()
 	return resp.Bulk(item), nil
 }
 
@@ -267,7 +267,7 @@ func popFirst(c *WriteCall, keys [][]byte, end keyspace.End, count int) (resp.Va
 			return resp.None, false, err
 		}
 		if l.Exists() {
-			return resp.Array(resp.Bulk(key), take(c, &l, key, end, count)), true, nil
+			return resp.Array(resp.Bulk(key), popItems(c, &l, key, end, count)), true, nil
 		}
 	}
 	return resp.NullArray(), false, nil
@@ -287,7 +287,7 @@ func blockingPop(c *WriteCall, end keyspace.End) (resp.Value, error) {
 			return resp.None, err
 		}
 		if l.Exists() {
-			return resp.Array(resp.Bulk(key), takeOne(c, &l, key, end)), nil
+			return resp.Array(resp.Bulk(key), popItem(c, &l, key, end)), nil
 		}
 	}
 	return resp.NullArray(), ErrBlocked

@@ -14,25 +14,23 @@ const (
 	errNestedUnknown Error = "ERR Unknown Redis command called from script"
 	errNestedArity   Error = "ERR Wrong number of args calling Redis command from script"
 	errNestedRefused Error = "ERR This Redis command is not allowed from script"
-	errNestedFollows Error = "READONLY You can't write against a read only replica."
+	errNestedReplica Error = "READONLY You can't write against a read only replica."
 	errNestedWrite   Error = "ERR Write commands are not allowed from read-only scripts."
 )
 
-// Nested runs the commands that a script calls. The script may store their replies. So these must be the same on every replica, whether a
-// client waits for the script there or not, and whatever the replica did before. Replies that only this node knows, such as how many
-// subscribers got a message, are therefore not available.
+// Nested runs the commands that a script calls. The script may store their replies, so the replies must be the same on every member, whether or not a client waits for the script there, and whatever the member did before. Results that only this node knows, such as how many subscribers got a message, are therefore not available.
 //
-// A panic of a handler passes through, and undoes everything that the script did.
+// A panic in a handler propagates, and rolls back everything that the script did.
 type Nested struct {
-	Table *Table
-	Tx    *keyspace.Tx   // nil if the script only reads
-	View  *keyspace.View // nil unless the script only reads
-	fork  *keyspace.Fork // of Tx or View; nil for the real keys
+	Table   *Table
+	Tx      *keyspace.Tx           // nil if the script only reads
+	View    *keyspace.View         // nil unless the script only reads
+	scratch *keyspace.ScratchSpace // the scratch store of Tx or View; nil on the real store
 
-	rests    bool  // View is pinned: others may use the store between two commands, and within long ones
+	pinned   bool  // View is pinned: other requests may use the store between two commands, and during long ones
 	readOnly bool  // the script may not write
 	strict   bool  // see keyspace.ScriptLimits
-	short    Error // why the script may not add data before it has written anything; empty if it may
+	oomErr   Error // the error for adding data before the script has written anything; empty if that is allowed
 
 	slot int // 1 + the slot of the keys that the script has used in a shard; 0 if it has used none
 
@@ -41,30 +39,30 @@ type Nested struct {
 	view  keyspace.View
 	work  keyspace.Work // steps of the last call
 
-	witness   Witness // nil if nobody waits for the script's reply
-	lastError []byte  // not reported to the witness yet
+	observer  ScriptObserver // nil if no client waits for the script's reply on this node
+	lastError []byte         // not yet reported to the observer
 
-	time   [2]resp.Value // the reply to TIME,
-	digits [2][20]byte   // and its numbers
+	timeReply  [2]resp.Value // buffer for the reply to TIME
+	timeDigits [2][20]byte   // buffer for the numbers in timeReply
 }
 
-// forget drops everything that belongs to one run.
-func (n *Nested) forget() {
-	n.Tx, n.View, n.rests, n.readOnly, n.short = nil, nil, false, false, ""
+// reset drops all state that belongs to one run.
+func (n *Nested) reset() {
+	n.Tx, n.View, n.pinned, n.readOnly, n.oomErr = nil, nil, false, false, ""
 	n.slot = 0
-	n.read.forget()
+	n.read.endScript()
 	n.write, n.view = WriteCall{}, keyspace.View{}
-	n.fork, n.work, n.witness, n.lastError = nil, 0, nil, n.lastError[:0]
+	n.scratch, n.work, n.observer, n.lastError = nil, 0, nil, n.lastError[:0]
 }
 
-// stepsOfArgument is how many steps each argument counts for, since it may name a key or an element.
-const stepsOfArgument = 10
+// stepsPerArgument is the cost of each argument, since it may name a key or an element.
+const stepsPerArgument = 10
 
-// Call runs one command. If the command fails, its own changes are undone, and nothing else. The reply is valid until the next call.
+// Call runs one command. If the command fails, only its own changes are rolled back. The reply is valid until the next call.
 func (n *Nested) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	n.work = keyspace.Work(len(argv) * stepsOfArgument)
-	if n.witness != nil {
-		return n.callSeen(argv, p)
+	n.work = keyspace.Work(len(argv) * stepsPerArgument)
+	if n.observer != nil {
+		return n.callObserved(argv, p)
 	}
 	spec, err := n.admit(argv)
 	if err != nil {
@@ -91,9 +89,9 @@ func (n *Nested) admit(argv [][]byte) (*Spec, error) {
 	case n.Tx == nil || n.readOnly:
 		return spec, errNestedWrite
 	case n.Tx.ReadOnly() && spec.Writes():
-		return spec, errNestedFollows
-	case n.short != "" && spec.Flags&DenyOOM != 0:
-		return spec, n.short
+		return spec, errNestedReplica
+	case n.oomErr != "" && spec.Flags&DenyOOM != 0:
+		return spec, n.oomErr
 	}
 	return spec, nil
 }
@@ -107,13 +105,13 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 			n.work += keyspace.Work(script.NumberSteps(arg))
 		}
 	}
-	if n.fork != nil {
-		spec.BeginOn(n.fork)
-	} else if n.strict && n.Tx != nil && !n.Tx.Since(keyspace.SemanticsOfRelease4) && spec.paidForAccess(argv) {
-		n.work += stepsOfAccess
+	if n.scratch != nil {
+		spec.BeginOnScratch(n.scratch)
+	} else if n.strict && n.Tx != nil && !n.Tx.Since(keyspace.SemanticsOfRelease4) && spec.hasLegacyAccessCost(argv) {
+		n.work += legacyAccessSteps
 	}
 	if !spec.ReadsOnly(argv) {
-		return n.change(spec, argv, p)
+		return n.runWrite(spec, argv, p)
 	}
 	view, before := n.View, keyspace.Work(0)
 	if n.Tx != nil {
@@ -126,16 +124,16 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	}
 	view.Budget().BeginCall()
 	n.read.Reset(argv, view, p)
-	view.Arguments(len(argv))
+	view.ChargeArguments(len(argv))
 	var v resp.Value
 	var err error
-	if n.Tx == nil && n.rests {
-		v, err = n.readResting(spec)
+	if n.Tx == nil && n.pinned {
+		v, err = n.readPinned(spec)
 	} else {
 		v, err = spec.Read(&n.read)
 	}
 	if n.Tx != nil {
-		n.Tx.Took(view)
+		n.Tx.AdoptLoaded(view)
 		n.work += n.Tx.Work() - before
 	}
 	if err != nil {
@@ -144,23 +142,23 @@ func (n *Nested) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	return v
 }
 
-func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
+func (n *Nested) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	n.Tx.Budget().BeginCall()
-	mark, before, room := n.Tx.Mark(), n.Tx.Work(), n.Tx.Room()
+	mark, before, available := n.Tx.Mark(), n.Tx.Work(), n.Tx.AllowanceLeft()
 	if spec.Flags&PubSub != 0 {
-		n.Tx.HoldMessage(argv[1], argv[2])
+		n.Tx.ChargeMessage(argv[1], argv[2])
 	}
 	n.write.Reset(argv, n.Tx, p)
-	n.Tx.Arguments(len(argv))
+	n.Tx.ChargeArguments(len(argv))
 	v, err := spec.Write(&n.write)
-	n.work += n.Tx.Work() - before + n.Tx.Written(&mark, room)
+	n.work += n.Tx.Work() - before + n.Tx.WriteSteps(&mark, available)
 	if err != nil {
 		n.Tx.Rollback(mark)
 	}
 	if err == nil {
-		n.short = "" // a script that has begun to write may finish its work
+		n.oomErr = "" // a script that has started to write may finish its work
 	}
-	if err != nil && err != ErrBlocked { // a command that would wait replies at once
+	if err != nil && err != ErrBlocked { // a command that would block replies at once
 		return ErrorReply(err)
 	}
 	return v
@@ -169,11 +167,11 @@ func (n *Nested) change(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 // find returns the command that argv names, and an error if scripts may not call it in this way.
 func (n *Nested) find(argv [][]byte) (*Spec, error) {
 	spec := n.Table.Lookup(argv[0])
-	if spec == nil || spec.Flags&Internal != 0 || !n.since(spec) {
+	if spec == nil || spec.Flags&Internal != 0 || !n.isEnabled(spec) {
 		return nil, errNestedUnknown
 	}
 	if len(spec.Sub) > 0 && len(argv) > 1 {
-		if spec = spec.Lookup(argv[1]); spec == nil || !n.since(spec) {
+		if spec = spec.Lookup(argv[1]); spec == nil || !n.isEnabled(spec) {
 			return nil, errNestedUnknown
 		}
 	}
@@ -186,19 +184,19 @@ func (n *Nested) find(argv [][]byte) (*Spec, error) {
 	case spec.Flags&NoScriptIn70 != 0:
 		return spec, errNestedRefused
 	case spec.Group == streamGroup && spec.Flags&Blocking != 0:
-		if r, _ := args(argv).streamReading(spec.Write != nil); r.blocks { // BLOCK is refused, even if other arguments are wrong too
+		if r, _ := args(argv).readArgs(spec.Write != nil); r.blocks { // BLOCK is refused, even if other arguments are wrong too
 			return spec, Error("ERR " + string(argv[0]) + " command is not allowed with BLOCK option from scripts")
 		}
 	}
 	return spec, nil
 }
 
-// since reports whether the log's semantics version has the command.
-func (n *Nested) since(spec *Spec) bool {
+// isEnabled reports whether the command exists in the log's semantics version.
+func (n *Nested) isEnabled(spec *Spec) bool {
 	if n.Tx != nil {
-		return n.Tx.Semantics() >= max(spec.Needs, spec.Added)
+		return n.Tx.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
 	}
-	return n.View.Semantics() >= max(spec.Needs, spec.Added)
+	return n.View.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
 }
 
 // allowsBlocking reports whether scripts may call all commands that can block, as in Redis 7.4.
@@ -210,7 +208,7 @@ func (n *Nested) allowsBlocking() bool {
 	return n.View.Since(keyspace.SemanticsOfRelease4)
 }
 
-// Work returns how many steps the last call took, without those for its arguments and its reply.
+// Work returns the steps of the last call, excluding those for its arguments and its reply.
 func (n *Nested) Work() int { return int(n.work) }
 
 // Known reports whether there is such a command.
@@ -222,7 +220,7 @@ func (n *Nested) Known(argv [][]byte) bool {
 	return err != errNestedUnknown
 }
 
-// builtIn finds session commands that scripts have built in.
+// builtIn finds the session commands that are built into scripts.
 func (n *Nested) builtIn(argv [][]byte) (string, Arity) {
 	switch name := argv[0]; {
 	case equalFold(name, "PING"):
@@ -260,9 +258,9 @@ func (n *Nested) runBuiltIn(argv [][]byte) resp.Value {
 	case "TIME":
 		micros := n.micros()
 		for i, number := range [2]int64{micros / 1e6, micros % 1e6} {
-			n.time[i] = resp.Bulk(strconv.AppendInt(n.digits[i][:0], number, 10))
+			n.timeReply[i] = resp.Bulk(strconv.AppendInt(n.timeDigits[i][:0], number, 10))
 		}
-		return resp.Array(n.time[:]...)
+		return resp.Array(n.timeReply[:]...)
 	}
 	db, err := a.Int(1)
 	switch {

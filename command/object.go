@@ -7,7 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Errors of OBJECT FREQ and IDLETIME. The maxmemory-policy decides which of the two is known.
+// Errors of OBJECT FREQ and IDLETIME. maxmemory-policy determines which of the two is tracked.
 const (
 	errNoLFU Error = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. " + whenSwitching
 	errLFU   Error = "ERR An LFU maxmemory policy is selected, idle time not tracked. " + whenSwitching
@@ -47,7 +47,7 @@ func objectFreq(c *ReadCall) (resp.Value, error) {
 	switch {
 	case !ok:
 		return resp.Null(), nil
-	case !c.View.UseSettings().Policy.LFU():
+	case !c.View.AccessSettings().Policy.LFU():
 		return resp.None, errNoLFU
 	}
 	return resp.Int(int64(c.View.Frequency(it))), nil
@@ -58,7 +58,7 @@ func objectIdleTime(c *ReadCall) (resp.Value, error) {
 	switch {
 	case !ok:
 		return resp.Null(), nil
-	case c.View.UseSettings().Policy.LFU():
+	case c.View.AccessSettings().Policy.LFU():
 		return resp.None, errLFU
 	}
 	return resp.Int(c.View.IdleTime(it) / 1000), nil
@@ -76,7 +76,7 @@ func objectRefCount(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), nil
 	}
-	if it.Type == mvcc.String && it.Hint == keyspace.HintContent && it.Len <= len("9999") && !c.View.UseSettings().Unshared {
+	if it.Type == mvcc.String && it.Hint == keyspace.HintContent && it.Len <= len("9999") && !c.View.AccessSettings().Unshared {
 		if n, ok := parseInt(c.View.Peek(it)); ok && 0 <= n && n < sharedIntegers {
 			return resp.Int(sharedRefCount), nil
 		}
@@ -101,7 +101,7 @@ func objectHelp(*ReadCall) (resp.Value, error) {
 	), nil
 }
 
-// help returns the reply of a container's HELP, with Redis' frame around the lines.
+// help returns the reply of a container's HELP: the lines, between Redis' usual header and footer.
 func help(container string, lines ...string) resp.Value {
 	list := []resp.Value{resp.Simple(container + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")}
 	for _, line := range lines {

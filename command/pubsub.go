@@ -5,8 +5,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Publishing are the commands that send messages. A message travels in the log with the writes of its connection, so it arrives after them
-// everywhere. It is not stored and takes no revision. The server knows the listeners.
+// Publishing are the commands that send messages. A message travels in the log with the writes of its connection, so it arrives after them on every node. It is not stored and gets no revision. The server keeps track of the subscribers.
 func Publishing() []Spec {
 	const flags = PubSub | Loading | Stale | Fast | MayReplicate
 	return []Spec{
@@ -29,8 +28,8 @@ func (c *WriteCall) publish(sharded bool) (resp.Value, error) {
 	if !sharded {
 		c.Tx.Relay(c.At(1), c.At(2))
 	}
-	if c.Audience == nil {
+	if c.CountSubscribers == nil {
 		return resp.Int(0), nil
 	}
-	return resp.Int(c.Audience(c.At(1), sharded)), nil
+	return resp.Int(c.CountSubscribers(c.At(1), sharded)), nil
 }

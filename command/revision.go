@@ -7,13 +7,13 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Revisions are the commands on the past of keys. REVISION, AT and WATCHREV need a session, so the server has them.
+// Revisions are the commands on the history of keys. REVISION, AT and WATCHREV need a session, so the server declares them.
 func Revisions() []Spec {
 	return []Spec{
 		{Name: "HISTORY", Syntax: "key [FROM rev] [TO rev] [COUNT n] [REV] [WHO]",
 			Summary: "List the versions of a key that are kept: revision, kind, value and version of each, and who made it.",
 			Since:   "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of versions of the key.",
-			Arity: AtLeast(2), Keys: KeyAt(1), Flags: Long | NoMulti | NoScript, ACL: acl.Keyspace, Read: history},
+			Arity: AtLeast(2), Keys: KeyAt(1), Flags: LongRead | NoMulti | NoScript, ACL: acl.Keyspace, Read: history},
 		{Name: "COMPACT", Syntax: "revision", Summary: "Forget what was superseded before a revision.",
 			Since: "redoubt", Group: "redoubt", Complexity: "O(1). The memory comes back in steps.",
 			Arity: Exactly(2), Flags: NoScript, ACL: acl.Keyspace | acl.Dangerous, Write: compact},
@@ -46,34 +46,34 @@ func history(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	shows := historyEntries{who: who, origins: c.View.Origins()}
+	entries := historyEntries{withOrigin: who, origins: c.View.Origins()}
 	changes, ok, err := c.View.ElementHistory(c.At(1), r)
 	if ok || err != nil {
-		return shows.elements(changes), err
+		return entries.elementsReply(changes), err
 	}
 	err = c.View.History(c.At(1), r, func(v mvcc.Version, value []byte) {
 		kind, shown := "set", resp.Bulk(value)
 		if v.Tombstone {
 			kind, shown = "del", resp.Null()
 		}
-		shows.add(v.Mod, kind, shown, v.Version)
+		entries.add(v.Mod, kind, shown, v.Version)
 	})
 	if err != nil {
 		return resp.None, err
 	}
-	return resp.Array(shows.list...), nil
+	return resp.Array(entries.list...), nil
 }
 
-// historyEntries gathers the reply of HISTORY.
+// historyEntries collects the reply of HISTORY.
 type historyEntries struct {
-	list    []resp.Value
-	who     bool // each entry also has its client, node and second, or null if they are unknown
-	origins keyspace.Origins
+	list       []resp.Value
+	withOrigin bool // each entry also has its client, node and second, or null if they are unknown
+	origins    keyspace.Origins
 }
 
 func (h *historyEntries) add(rev mvcc.Revision, kind string, shown resp.Value, version uint64) {
 	entry := []resp.Value{resp.BulkString(rev.String()), resp.BulkString(kind), shown, resp.Int(int64(version))}
-	if h.who {
+	if h.withOrigin {
 		o := h.origins.At(rev.Main)
 		second := resp.Null()
 		if o.Second != 0 {
@@ -91,10 +91,8 @@ func textOrNull(text string) resp.Value {
 	return resp.BulkString(text)
 }
 
-// elements shows the changes of a key with elements. They are "create" with the type, "del", "put" with the element and its value, "remove"
-// with its name, and "trim" with the number of elements removed at one end. Items of lists have no name. The name of a stream's entry is
-// its id.
-func (h *historyEntries) elements(changes []keyspace.ElementChange) resp.Value {
+// elementsReply returns the changes of a collection. They are "create" with the type, "del", "put" with the element and its value, "remove" with the element's name, and "trim" with the number of elements removed at one end. List items have no name. The name of a stream entry is its ID.
+func (h *historyEntries) elementsReply(changes []keyspace.ElementChange) resp.Value {
 	for i := range changes {
 		c := &changes[i]
 		kind, shown := "create", resp.BulkString(keyspace.TypeName(c.Type))
@@ -107,8 +105,8 @@ func (h *historyEntries) elements(changes []keyspace.ElementChange) resp.Value {
 			kind, shown = "trim", resp.Int(int64(c.Removed))
 		case c.Removed == 1:
 			kind, shown = "remove", elementName(c)
-		case c.OfElement:
-			kind, shown = "put", elementShown(c)
+		case c.IsElement:
+			kind, shown = "put", elementValue(c)
 		case !c.Created:
 			kind = "set"
 		}
@@ -127,7 +125,7 @@ func elementName(h *keyspace.ElementChange) resp.Value {
 	return resp.Bulk(h.Element.Name)
 }
 
-func elementShown(h *keyspace.ElementChange) resp.Value {
+func elementValue(h *keyspace.ElementChange) resp.Value {
 	switch h.Type {
 	case mvcc.Hash:
 		return resp.Array(resp.Bulk(h.Element.Name), resp.Bulk(h.Element.Value))

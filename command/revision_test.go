@@ -130,13 +130,13 @@ func TestHistoryAcrossKeyspaces(t *testing.T) {
 	`)
 }
 
-// TestHistoryLeadsFromThenToNow: the changes in HISTORY, applied to the key's value at one revision, give its value at each later one,
+// TestHistoryReplaysToLaterRevisions: the changes in HISTORY, applied to the key's value at one revision, give its value at each later one,
 // whatever happened to its database.
-func TestHistoryLeadsFromThenToNow(t *testing.T) {
+func TestHistoryReplaysToLaterRevisions(t *testing.T) {
 	change := regexp.MustCompile(`\[(\d+)-\d+ \w+ (\w+) \d+\]`)
 	kinds := []string{"FLUSHDB", "SWAPDB 0 1", "DEL k", "RENAME j k", "SET k %d", "SET j %d", "SET k %d"}
 	for seed := range uint64(200) {
-		rng, s := rand.New(rand.NewPCG(seed, 1)), newStage(t)
+		rng, s := rand.New(rand.NewPCG(seed, 1)), newFixture(t)
 		was, compacted := []string{"nil"}, 0 // the value of the key at each revision
 		for i := range 60 {
 			var ops []string
@@ -163,8 +163,8 @@ func TestHistoryLeadsFromThenToNow(t *testing.T) {
 			}
 			k := was[from-1]
 			for main := from; main < len(was); main++ {
-				if told, ok := then[main]; ok {
-					k = told
+				if events, ok := then[main]; ok {
+					k = events
 				}
 				if k != was[main] {
 					t.Fatalf("seed %d, %s: HISTORY k FROM %d = %s, so k is %s at %d, want %s", seed, ops, from, reply, k, main, was[main])

@@ -20,7 +20,7 @@ func Scans() []Spec {
 		{Name: "KEYS", Syntax: "pattern", Summary: "Find all keys matching the given pattern", Since: "1.0.0",
 			Group:      "generic",
 			Complexity: "O(N) with N being the number of keys in the database, under the assumption that the key names in the database and the given pattern have limited length.",
-			Arity:      Exactly(2), Flags: Long, ACL: acl.Keyspace | acl.Dangerous,
+			Arity:      Exactly(2), Flags: LongRead, ACL: acl.Keyspace | acl.Dangerous,
 			Tips: []string{"request_policy:all_shards", "nondeterministic_output_order"}, Read: keys},
 		{Name: "SCAN", Syntax: "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 			Summary: "Incrementally iterate the keys space", Since: "2.8.0", Group: "generic",
@@ -44,7 +44,7 @@ func scan(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	list, typeName := c.items(0), string(o.typeName)
+	list, typeName := c.newListReply(0), string(o.typeName)
 	asciiOnly := c.View.Since(keyspace.SemanticsOfWork) // release 0.2.0 folded case by Unicode, in which "ſet" is "set"
 	next := c.View.Scan(cursor, o.count, o.pattern, func(it mvcc.Item) {
 		name := keyspace.TypeName(it.Type)
@@ -92,8 +92,7 @@ func (a args) scanOptions(i int, takesType bool) (scanOptions, error) {
 	return o, nil
 }
 
-// parseCursor reads a cursor as C's strtoul does, which Redis uses: a sign is allowed, nothing is zero, a negative number
-// wraps around, and it ends at a zero byte.
+// parseCursor parses a cursor as C's strtoul does, which Redis uses: a sign is allowed, an empty string is zero, a negative number wraps around, and a zero byte ends the number.
 func parseCursor(b []byte) (uint64, bool) {
 	digits := cString(b)
 	if digits == "" {

@@ -27,7 +27,7 @@ func FuzzParseCursor(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, ok := parseCursor(b)
-		text, _, _ := strings.Cut(string(b), "\x00") // as far as C sees
+		text, _, _ := strings.Cut(string(b), "\x00") // a C string ends at a zero byte
 		if !ok || text == "" && got == 0 {
 			return
 		}

@@ -17,34 +17,33 @@ const (
 	enginesIdleMax   = 4
 )
 
-// Scripting has what a node needs to run scripts: engines, and compiled scripts. It is a cache, and no result depends on it. Any goroutine
-// may call its methods.
+// Scripting has what a node needs to run scripts: engines and compiled scripts. It is only a cache, so no result depends on it. It is safe for concurrent use.
 type Scripting struct {
-	Table *Table                       // the commands that scripts may call
-	Log   func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
-	Seen  Witness                      // is told what scripts call; may be nil
+	Table    *Table                       // the commands that scripts may call
+	Log      func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
+	Observer ScriptObserver               // is notified of the commands that scripts call; may be nil
 
-	mu       sync.Mutex
-	compiled map[string]*script.Script // by hash
-	bytes    int64
-	idle     [2][]*nested          // by engineKind
-	shelf    atomic.Pointer[shelf] // the libraries that were asked for last
-	anyQuiet atomic.Bool           // a compiled script or function has declared that it writes nothing
-	readers  map[*nested]bool      // running scripts that only read, or run on a fork
-	anyRuns  atomic.Bool           // readers is not empty
-	judges   judges
+	mu            sync.Mutex
+	compiled      map[string]*script.Script // by hash
+	compiledBytes int64
+	idleEngines   [2][]*scriptRunner           // by engineKind
+	libraries     atomic.Pointer[libraryCache] // the most recently requested libraries
+	anyNoWrites   atomic.Bool                  // some compiled script or function has declared no-writes
+	killable      map[*scriptRunner]bool       // running scripts that are read-only or run on a scratch store
+	anyKillable   atomic.Bool                  // readers is not empty
+	rightsCache   rightsCache
 }
 
-// nested is an engine with the commands that its script calls.
-type nested struct {
+// scriptRunner is an engine together with the commands that its script calls.
+type scriptRunner struct {
 	Nested
-	engine *script.Engine
-	kind   engineKind
-	killed atomic.Bool
-	timed  *TimedScript // nil unless the script only reads, and its node measures its time
-	late   error        // that timed.Overdue has returned
-	said   scriptLog
-	note   func(level int, text string) // said.add as a value, made once for all runs
+	engine  *script.Engine
+	kind    engineKind
+	killed  atomic.Bool
+	timed   *TimedScript // nil unless the script is read-only and limited by real time
+	timeErr error        // the error that timed.CheckTime returned
+	log     scriptLog
+	addLog  func(level int, text string) // log.add as a method value, allocated once for all runs
 
 	// For FUNCTION STATS, if the function only reads:
 	function string
@@ -56,41 +55,41 @@ type nested struct {
 type engineKind int
 
 const (
-	ofScripts engineKind = iota
-	ofFunctions
+	scriptEngine engineKind = iota
+	functionEngine
 )
 
-func (e *nested) budget() *keyspace.Budget {
+func (e *scriptRunner) budget() *keyspace.Budget {
 	if e.Tx != nil {
 		return e.Tx.Budget()
 	}
 	return e.View.Budget()
 }
 
-// passed reports whether compaction has removed the state that the script reads.
-func (e *nested) passed() bool { return e.rests && e.View.Passed() }
+// compacted reports whether compaction has removed the state that the script reads.
+func (e *scriptRunner) compacted() bool { return e.pinned && e.View.IsCompacted() }
 
-// pause is called every millisecond of a script that only reads or runs on a fork, and reports whether the script may go on.
-func (e *nested) pause() bool {
+// pause is called every millisecond while a script runs that is read-only or on a scratch store. It reports whether the script may continue.
+func (e *scriptRunner) pause() bool {
 	e.millis.Add(1)
-	if e.rests {
-		e.View.Rest()
+	if e.pinned {
+		e.View.YieldLock()
 	}
-	if e.fork != nil {
-		e.fork.Check()
+	if e.scratch != nil {
+		e.scratch.Check()
 	}
 	if e.timed != nil {
-		e.late = e.timed.Overdue()
+		e.timeErr = e.timed.CheckTime()
 	}
-	return !e.passed() && !e.killed.Load() && e.late == nil
+	return !e.compacted() && !e.killed.Load() && e.timeErr == nil
 }
 
 // NewScripting returns a Scripting for the commands of a table.
 func NewScripting(t *Table) *Scripting {
-	return &Scripting{Table: t, compiled: map[string]*script.Script{}, readers: map[*nested]bool{}}
+	return &Scripting{Table: t, compiled: map[string]*script.Script{}, killable: map[*scriptRunner]bool{}}
 }
 
-// script returns the compiled script of a text. The limits refuse the same texts whether this node has compiled them before or not.
+// script returns the compiled script for a text. The limits reject the same texts whether or not this node has compiled them before.
 func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimits) (*script.Script, error) {
 	s.mu.Lock()
 	c := s.compiled[string(hash)]
@@ -106,174 +105,172 @@ func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimit
 		return nil, err
 	}
 	if c.Flags&script.NoWrites != 0 {
-		s.anyQuiet.Store(true)
+		s.anyNoWrites.Store(true)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.bytes += c.Cost.Bytes; s.bytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
+	if s.compiledBytes += c.Cost.Bytes; s.compiledBytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
 		clear(s.compiled)
-		s.bytes = c.Cost.Bytes
+		s.compiledBytes = c.Cost.Bytes
 	}
 	s.compiled[string(hash)] = c
 	return c, nil
 }
 
-// stepsOfFaultyByte is what each byte of a text counts for that does not compile.
-const stepsOfFaultyByte = 100
+// stepsPerInvalidByte is the cost of each byte of a text that does not compile.
+const stepsPerInvalidByte = 100
 
-// compileFree is how many steps of compiling a stored script do not count for a request. Larger scripts soon push each other out of the cache.
-const compileFree = 2_000_000
+// freeCompileSteps is the cost up to which compiling a stored script is not charged to the request. Larger scripts quickly evict each other from the cache.
+const freeCompileSteps = 2_000_000
 
-// compile is script for a command, whose error is the reply. The request's budget pays for new and for large texts, whether this node has
-// them in its cache or not.
+// compile is like script, but returns an error that can be used as the reply. It charges the request's budget for new and for large texts, whether or not they are in this node's cache.
 func (s *Scripting) compile(hash []byte, text string, stored bool, limits keyspace.ScriptLimits, b *keyspace.Budget) (*script.Script, error) {
 	if !limits.Strict {
 		b = nil
 	}
 	c, err := s.script(hash, text, limits)
 	if err != nil {
-		b.Add(int64(len(text)) * stepsOfFaultyByte)
-		return nil, scriptFault(err)
+		b.Add(int64(len(text)) * stepsPerInvalidByte)
+		return nil, compileError(err)
 	}
-	if !stored || c.Cost.Steps > compileFree {
+	if !stored || c.Cost.Steps > freeCompileSteps {
 		b.Add(c.Cost.Steps)
 	}
 	return c, nil
 }
 
-func (s *Scripting) take(kind engineKind) *nested {
-	make := script.NewEngine
-	if kind == ofFunctions {
-		make = script.NewFunctionEngine
+func (s *Scripting) acquire(kind engineKind) *scriptRunner {
+	newEngine := script.NewEngine
+	if kind == functionEngine {
+		newEngine = script.NewFunctionEngine
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if idle := s.idle[kind]; len(idle) > 0 {
+	if idle := s.idleEngines[kind]; len(idle) > 0 {
 		e := idle[len(idle)-1]
-		s.idle[kind] = idle[:len(idle)-1]
+		s.idleEngines[kind] = idle[:len(idle)-1]
 		return e
 	}
-	e := &nested{engine: make(), kind: kind, Nested: Nested{Table: s.Table, read: ReadCall{inScript: true}}}
-	e.note = e.said.add
+	e := &scriptRunner{engine: newEngine(), kind: kind, Nested: Nested{Table: s.Table, read: ReadCall{inScript: true}}}
+	e.addLog = e.log.add
 	return e
 }
 
-func (s *Scripting) give(e *nested) {
-	e.forget()
-	e.said, e.function, e.argv, e.timed, e.late = scriptLog{}, "", nil, nil, nil
+func (s *Scripting) release(e *scriptRunner) {
+	e.reset()
+	e.log, e.function, e.argv, e.timed, e.timeErr = scriptLog{}, "", nil, nil, nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.idle[e.kind]) < enginesIdleMax {
-		s.idle[e.kind] = append(s.idle[e.kind], e)
+	if len(s.idleEngines[e.kind]) < enginesIdleMax {
+		s.idleEngines[e.kind] = append(s.idleEngines[e.kind], e)
 	}
 }
 
-// run runs a script. prepare sets what its commands work on. Only the node that replies writes what the script logs. A panic of a command
-// passes through, and the engine is not used again.
-func (s *Scripting) run(r script.Run, by *Caller, limits keyspace.ScriptLimits, heard bool, prepare func(e *nested)) (resp.Value, error) {
-	kind := ofScripts
+// run runs a script. prepare sets the state that its commands work on. Only the node that replies writes the script's log messages. A panic in a command propagates, and the engine is not reused.
+func (s *Scripting) run(r script.Run, caller *Caller, limits keyspace.ScriptLimits, hasClient bool, prepare func(e *scriptRunner)) (resp.Value, error) {
+	kind := scriptEngine
 	if r.Library != nil {
-		kind = ofFunctions
+		kind = functionEngine
 	}
-	e := s.take(kind)
+	e := s.acquire(kind)
 	prepare(e)
 	e.function = r.Function
-	r.Commands, r.Limits = by.commands(&e.Nested), script.Limits(limits)
-	tried := e.fitToRequest(&r)
+	r.Commands, r.Limits = caller.commands(&e.Nested), script.Limits(limits)
+	bounded := e.applyRequestLimits(&r)
 	var budget *keyspace.Budget
 	if e.strict = limits.Strict; e.strict {
 		e.read.reply.Most, budget = r.Limits.Bytes, e.budget()
 	}
-	if heard {
-		e.witness = s.Seen
+	if hasClient {
+		e.observer = s.Observer
 		if s.Log != nil {
-			r.Log = e.note
+			r.Log = e.addLog
 		}
 	}
-	before := budget.Add(limits.Steps) // they stay spent if a command ends the script by a panic
+	before := budget.Add(limits.Steps) // the steps stay charged if a command aborts the script with a panic
 	v, err := s.start(e, &r)
 	budget.Settle(before, e.engine.Steps())
-	if tried && e.failsTrial(err) {
-		s.give(e)
+	if bounded && e.failsAttempt(err) {
+		s.release(e)
 		return resp.None, keyspace.ErrTooSlow
 	}
-	if e.passed() {
-		s.give(e)
+	if e.compacted() {
+		s.release(e)
 		return resp.None, mvcc.ErrCompacted
 	}
 	if e.View == nil || e.View.Need() == 0 { // otherwise the script runs again
-		e.said.tell(s.Log)
+		e.log.flush(s.Log)
 	}
-	e.answered(v)
-	late := e.late
-	s.give(e)
-	if late != nil {
-		return resp.None, late
+	e.reportReply(v)
+	timeErr := e.timeErr
+	s.release(e)
+	if timeErr != nil {
+		return resp.None, timeErr
 	}
 	if err != nil {
 		var limit *script.LimitError
 		if budget != nil && errors.As(err, &limit) && limit.Resource != script.Steps {
-			budget.Made(limit.Limit)
+			budget.ChargeOutput(limit.Limit)
 		}
-		return resp.None, endedScript(err)
+		return resp.None, abortedScriptError(err)
 	}
 	if budget != nil && v.IsError() {
-		budget.Made(copiesOfError * int64(len(v.Text())))
+		budget.ChargeOutput(errorCopies * int64(len(v.Text())))
 	}
 	return v, nil
 }
 
-// copiesOfError is how often the text of an error is copied after the script that did not catch it has ended.
-const copiesOfError = 3
+// errorCopies is how often the text of an uncaught error is copied after the script has finished.
+const errorCopies = 3
 
-// start runs the script. Kill can find it if it only reads, or runs on a fork.
-func (s *Scripting) start(e *nested, r *script.Run) (resp.Value, error) {
-	if e.Tx == nil || e.fork != nil {
-		s.reads(e, true)
-		defer s.reads(e, false)
+// start runs the script. kill can find it if it is read-only or runs on a scratch store.
+func (s *Scripting) start(e *scriptRunner, r *script.Run) (resp.Value, error) {
+	if e.Tx == nil || e.scratch != nil {
+		s.setKillable(e, true)
+		defer s.setKillable(e, false)
 		r.Pause = e.pause
 	}
 	return e.engine.Run(*r)
 }
 
-func (s *Scripting) reads(e *nested, begins bool) {
+func (s *Scripting) setKillable(e *scriptRunner, running bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if begins {
+	if running {
 		e.killed.Store(false)
 		e.millis.Store(0)
-		s.readers[e] = true
+		s.killable[e] = true
 	} else {
-		delete(s.readers, e)
+		delete(s.killable, e)
 	}
-	s.anyRuns.Store(len(s.readers) > 0)
+	s.anyKillable.Store(len(s.killable) > 0)
 }
 
-// Runs reports whether any script runs that SCRIPT KILL or FUNCTION KILL can end.
-func (s *Scripting) Runs() bool { return s.anyRuns.Load() }
+// AnyKillable reports whether any script is running that SCRIPT KILL or FUNCTION KILL can abort.
+func (s *Scripting) AnyKillable() bool { return s.anyKillable.Load() }
 
-// Busy returns the reply of Redis to other clients if such a script has worked for about that many milliseconds, and None otherwise.
+// Busy returns Redis' BUSY reply if such a script has run for about that many milliseconds, and None otherwise.
 func (s *Scripting) Busy(millis int64) resp.Value {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var long [2]bool // by engineKind
-	for e := range s.readers {
+	for e := range s.killable {
 		long[e.kind] = long[e.kind] || e.millis.Load() >= millis
 	}
 	switch {
-	case long[ofScripts]:
+	case long[scriptEngine]:
 		return ErrorReply(errBusyScript)
-	case long[ofFunctions]:
+	case long[functionEngine]:
 		return ErrorReply(errBusyFunction)
 	}
 	return resp.None
 }
 
-// kill ends running scripts, or functions, that only read or run on a fork. The others end only by their limits, as that happens on all nodes alike.
+// kill aborts the running scripts or functions that are read-only or run on a scratch store. Other scripts are only aborted by their limits, because that happens identically on all nodes.
 func (s *Scripting) kill(kind engineKind) (killed, others int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for e := range s.readers { // they have no order, and need none
+	for e := range s.killable { // the order does not matter
 		if e.kind != kind {
 			others++
 			continue
@@ -284,13 +281,12 @@ func (s *Scripting) kill(kind engineKind) (killed, others int) {
 	return killed, others
 }
 
-// running returns, of the running functions that only read, the one that began first: its name, its call and its milliseconds. The name is
-// empty if none runs.
+// running returns the name, the arguments and the elapsed milliseconds of the longest-running read-only function. The name is empty if none is running.
 func (s *Scripting) running() (name string, argv [][]byte, millis int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for e := range s.readers {
-		if n := e.millis.Load(); e.kind == ofFunctions && (name == "" || n > millis) {
+	for e := range s.killable {
+		if n := e.millis.Load(); e.kind == functionEngine && (name == "" || n > millis) {
 			name, argv, millis = e.function, e.argv, n
 		}
 	}

@@ -22,28 +22,28 @@ const (
 	errScriptWrites Error = "ERR Can not execute a script with write flag using *_ro command."
 	errScriptFlush  Error = "ERR SCRIPT FLUSH only support SYNC|ASYNC option"
 	errScriptDebug  Error = "ERR Use SCRIPT DEBUG YES/SYNC/NO"
-	errScriptGrows  Error = "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"
+	errScriptOOM    Error = "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"
 	errNoDebugger   Error = "ERR there is no debugger for scripts here"
 )
 
 // Scripts are the commands that run scripts, and those that manage the stored ones.
 func Scripts() []Spec {
 	const cost = "Depends on the script that is executed."
-	const noted = "We cannot tell how the keys will be used so we assume the worst, "
+	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	run := func(s Spec) Spec {
 		s.Group, s.Complexity, s.Arity = "scripting", cost, AtLeast(3)
-		s.Flags, s.ACL, s.Needs = s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting, keyspace.SemanticsOfScripts
+		s.Flags, s.ACL, s.SemanticsMin = s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting, keyspace.SemanticsOfScripts
 		return s
 	}
 	sub := func(s Spec) Spec {
-		s.Group, s.ACL, s.Needs = "scripting", acl.Scripting, keyspace.SemanticsOfScripts
+		s.Group, s.ACL, s.SemanticsMin = "scripting", acl.Scripting, keyspace.SemanticsOfScripts
 		return s
 	}
 	return []Spec{
-		run(Spec{Name: "EVAL", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side", Since: "2.6.0", Keys: KeysCounted(2).As("RW access update").Noted(noted + "RW and UPDATE"), Write: eval, Quiet: evalRO}),
-		run(Spec{Name: "EVALSHA", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side", Since: "2.6.0", Keys: KeysCounted(2).As("RW access update"), Write: evalSHA, Quiet: evalSHARO}),
-		run(Spec{Name: "EVAL_RO", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2).Noted(noted + "RO and ACCESS"), Flags: Long, Read: evalRO}),
-		run(Spec{Name: "EVALSHA_RO", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2), Flags: Long, Read: evalSHARO}),
+		run(Spec{Name: "EVAL", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side", Since: "2.6.0", Keys: KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"), Write: eval, RunNoWrites: evalRO}),
+		run(Spec{Name: "EVALSHA", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a Lua script server side", Since: "2.6.0", Keys: KeysCounted(2).As("RW access update"), Write: evalSHA, RunNoWrites: evalSHARO}),
+		run(Spec{Name: "EVAL_RO", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2).WithNotes(notes + "RO and ACCESS"), Flags: LongRead, Read: evalRO}),
+		run(Spec{Name: "EVALSHA_RO", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]", Summary: "Execute a read-only Lua script server side", Since: "7.0.0", Keys: KeysCounted(2), Flags: LongRead, Read: evalSHARO}),
 		{Name: "SCRIPT", Summary: "A container for Lua scripts management commands", Since: "2.6.0", Group: "scripting", Complexity: "Depends on subcommand.", Arity: AtLeast(2), Sub: []Spec{
 			sub(Spec{Name: "LOAD", Syntax: "script", Summary: "Load the specified Lua script into the script cache.", Since: "2.6.0",
 				Complexity: "O(N) with N being the length in bytes of the script body.", Arity: Exactly(3), Flags: NoScript | Stale, Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"}, Write: scriptLoad}),
@@ -62,7 +62,7 @@ func Scripts() []Spec {
 	}
 }
 
-// keysOfScript splits the arguments behind the script into its keys and its other arguments.
+// keysOfScript splits the arguments after the script into its keys and its other arguments.
 func (a args) keysOfScript() (keys, others [][]byte, err error) {
 	n, err := a.Int(2)
 	switch {
@@ -76,16 +76,16 @@ func (a args) keysOfScript() (keys, others [][]byte, err error) {
 	return a.From(3)[:n], a.From(3)[n:], nil
 }
 
-// scriptHash has room for the hash of a script, so that calls allocate none.
+// scriptHash is a buffer for the hash of a script, which saves an allocation per call.
 type scriptHash [script.HashSize]byte
 
-// of returns the hash of a text.
-func (h *scriptHash) of(text []byte) []byte { return script.AppendHash(h[:0], text) }
+// compute returns the hash of a text.
+func (h *scriptHash) compute(text []byte) []byte { return script.AppendHash(h[:0], text) }
 
-// named returns the hash that a client sent, in lower case, as hashes are stored.
-func (h *scriptHash) named(sent []byte) []byte {
+// normalize returns the hash that a client sent, in lower case, as hashes are stored.
+func (h *scriptHash) normalize(sent []byte) []byte {
 	if len(sent) != len(h) {
-		return nil // which no script has
+		return nil // matches no script
 	}
 	for i, c := range sent {
 		if 'A' <= c && c <= 'Z' {
@@ -102,21 +102,21 @@ func eval(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	var h scriptHash
-	hash := h.of(c.At(1))
-	text, kept := c.Tx.Script(hash)
-	if !kept {
+	hash := h.compute(c.At(1))
+	text, stored := c.Tx.Script(hash)
+	if !stored {
 		text = string(c.At(1))
 	}
-	s, err := c.Scripting.compile(hash, text, kept, c.Tx.ScriptLimits(), c.Tx.Budget())
+	s, err := c.Scripting.compile(hash, text, stored, c.Tx.ScriptLimits(), c.Tx.Budget())
 	if err != nil {
 		return resp.None, err
 	}
-	if !kept {
-		if err := c.Tx.KeepScript(string(hash), text, false); err != nil && !errors.Is(err, keyspace.ErrScriptsFull) { // the script runs even if there is no room to store it
+	if !stored {
+		if err := c.Tx.StoreScript(string(hash), text, false); err != nil && !errors.Is(err, keyspace.ErrScriptsFull) { // the script runs even if there is no space to store it
 			return resp.None, err
 		}
 	}
-	return c.runFlagged(script.Run{Script: s, Keys: keys, Args: others}, s.Flags)
+	return c.runWithFlags(script.Run{Script: s, Keys: keys, Args: others}, s.Flags)
 }
 
 func evalSHA(c *WriteCall) (resp.Value, error) {
@@ -125,7 +125,7 @@ func evalSHA(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	var h scriptHash
-	hash := h.named(c.At(1))
+	hash := h.normalize(c.At(1))
 	text, ok := c.Tx.Script(hash)
 	if !ok {
 		return resp.None, errNoScript
@@ -134,34 +134,34 @@ func evalSHA(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return c.runFlagged(script.Run{Script: s, Keys: keys, Args: others}, s.Flags)
+	return c.runWithFlags(script.Run{Script: s, Keys: keys, Args: others}, s.Flags)
 }
 
-// runFlagged runs a script or function according to its flags.
-func (c *WriteCall) runFlagged(r script.Run, flags script.Flags) (resp.Value, error) {
-	short := c.short
+// runWithFlags runs a script or function according to its flags.
+func (c *WriteCall) runWithFlags(r script.Run, flags script.Flags) (resp.Value, error) {
+	oomErr := c.oomErr
 	if flags&(script.AllowOOM|script.NoWrites) != 0 {
-		short = ""
+		oomErr = ""
 	}
-	if short != "" && flags&script.Shebang != 0 {
-		return resp.None, errScriptGrows
+	if oomErr != "" && flags&script.Shebang != 0 {
+		return resp.None, errScriptOOM
 	}
 	db := c.Tx.Database()
 	defer c.Tx.Select(db)
 	r.Seed = uint32(c.Tx.Rand())
-	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.Unheard, func(e *nested) {
-		e.Tx, e.readOnly, e.short, e.argv = c.Tx, flags&script.NoWrites != 0, short, c.args
+	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.DiscardReply, func(e *scriptRunner) {
+		e.Tx, e.readOnly, e.oomErr, e.argv = c.Tx, flags&script.NoWrites != 0, oomErr, c.args
 	})
 }
 
 func evalRO(c *ReadCall) (resp.Value, error) {
 	var h scriptHash
-	return c.readScript(h.of(c.At(1)), string(c.At(1)), false)
+	return c.readScript(h.compute(c.At(1)), string(c.At(1)), false)
 }
 
 func evalSHARO(c *ReadCall) (resp.Value, error) {
 	var h scriptHash
-	hash := h.named(c.At(1))
+	hash := h.normalize(c.At(1))
 	text, ok := c.View.Script(hash)
 	if !ok {
 		return resp.None, errNoScript
@@ -181,52 +181,51 @@ func (c *ReadCall) readScript(hash []byte, text string, stored bool) (resp.Value
 	case s.Flags&(script.Shebang|script.NoWrites) == script.Shebang:
 		return resp.None, errScriptWrites
 	}
-	return c.runReading(script.Run{Script: s, Keys: keys, Args: others})
+	return c.runReadOnly(script.Run{Script: s, Keys: keys, Args: others})
 }
 
-// runReading runs a script that only reads. All its commands see the same state. If the view may pause, that state is pinned, and other
-// requests run every millisecond. If compaction passes the state, the script runs again without pauses.
-func (c *ReadCall) runReading(r script.Run) (resp.Value, error) {
+// runReadOnly runs a read-only script. All its commands see the same state. If the view may pause, that state is pinned, and other requests run every millisecond. If compaction removes the state, the script runs again without pauses.
+func (c *ReadCall) runReadOnly(r script.Run) (resp.Value, error) {
 	before := *c.View
-	if !before.Pauses || !c.View.Pin() {
-		return c.runOn(r, false)
+	if !before.MayPause || !c.View.FixRevision() {
+		return c.runOnView(r, false)
 	}
-	v, err := c.runOn(r, true)
+	v, err := c.runOnView(r, true)
 	if err != mvcc.ErrCompacted {
 		return v, err
 	}
 	c.View.Release()
-	if *c.View = before; c.View.Passed() {
+	if *c.View = before; c.View.IsCompacted() {
 		return v, err
 	}
-	return c.runOn(r, false)
+	return c.runOnView(r, false)
 }
 
-// runOn runs the script on the call's view. The view does not pause within commands.
-func (c *ReadCall) runOn(r script.Run, rests bool) (resp.Value, error) {
-	pauses, db := c.View.Pauses, c.View.Database()
-	c.View.Pauses = false
+// runOnView runs the script on the call's view. The view does not pause within commands.
+func (c *ReadCall) runOnView(r script.Run, pinned bool) (resp.Value, error) {
+	pauses, db := c.View.MayPause, c.View.Database()
+	c.View.MayPause = false
 	defer func() {
-		c.View.Pauses = pauses
+		c.View.MayPause = pauses
 		c.View.Select(db)
 		c.View.CountWork(nil) // the counter belongs to this run
 	}()
 	r.Seed = uint32(c.View.Seed)
 	limits, timed := c.View.ScriptLimits(), (*TimedScript)(nil)
-	if rests && c.Timed != nil { // a script that keeps the lock holds up apply
+	if pinned && c.Timed != nil { // a script that holds the lock delays apply
 		limits, timed = c.View.RelaxedScriptLimits(c.Timed.Bytes), c.Timed
 	}
-	v, err := c.Scripting.run(r, &c.Caller, limits, true, func(e *nested) {
-		e.View, e.readOnly, e.rests, e.argv, e.timed = c.View, true, rests, c.args, timed
+	v, err := c.Scripting.run(r, &c.Caller, limits, true, func(e *scriptRunner) {
+		e.View, e.readOnly, e.pinned, e.argv, e.timed = c.View, true, pinned, c.args, timed
 	})
 	if timed != nil {
-		timed.NeedsMemory = ExceedsScriptMemory(err)
+		timed.ExceededMemory = ExceedsScriptMemory(err)
 	}
 	return v, err
 }
 
-// scriptFault returns the reply for a text that does not compile.
-func scriptFault(err error) error {
+// compileError returns the reply for a text that does not compile.
+func compileError(err error) error {
 	var e script.Error
 	if errors.As(err, &e) {
 		return Error(e)
@@ -239,7 +238,7 @@ func scriptLoad(c *WriteCall) (resp.Value, error) {
 	if _, err := c.Scripting.compile([]byte(hash), text, false, c.Tx.ScriptLimits(), c.Tx.Budget()); err != nil {
 		return resp.None, err
 	}
-	if err := c.Tx.KeepScript(hash, text, true); err != nil {
+	if err := c.Tx.StoreScript(hash, text, true); err != nil {
 		return resp.None, err
 	}
 	return resp.BulkString(hash), nil
@@ -249,7 +248,7 @@ func scriptExists(c *ReadCall) (resp.Value, error) {
 	list := make([]resp.Value, c.Len()-2)
 	var h scriptHash
 	for i, hash := range c.From(2) {
-		_, ok := c.View.Script(h.named(hash))
+		_, ok := c.View.Script(h.normalize(hash))
 		list[i] = intOf(ok)
 	}
 	return resp.Array(list...), nil
@@ -263,7 +262,7 @@ func scriptFlush(c *WriteCall) (resp.Value, error) {
 	return resp.OK(), nil
 }
 
-func scriptKill(c *ReadCall) (resp.Value, error) { return c.kill(ofScripts, errBusyFunction) }
+func scriptKill(c *ReadCall) (resp.Value, error) { return c.kill(scriptEngine, errBusyFunction) }
 
 func (c *ReadCall) kill(kind engineKind, other Error) (resp.Value, error) {
 	switch killed, others := c.Scripting.kill(kind); {

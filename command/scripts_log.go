@@ -5,8 +5,7 @@ import "fmt"
 // scriptLinesMax is how many lines of each level one run of a script may write into the log.
 const scriptLinesMax = 100
 
-// scriptLog collects what a script gives to redis.log. It is written when the script has ended, since a script that only reads may have to
-// run again.
+// scriptLog collects the messages of redis.log. They are written after the script has finished, since a read-only script may have to run again.
 type scriptLog struct {
 	lines []scriptLine
 	count [scriptLevels]int
@@ -26,7 +25,7 @@ func (l *scriptLog) add(level int, text string) {
 	}
 }
 
-func (l *scriptLog) tell(log func(level int, text string)) {
+func (l *scriptLog) flush(log func(level int, text string)) {
 	for _, line := range l.lines {
 		log(line.level, line.text)
 	}

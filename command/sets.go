@@ -10,24 +10,24 @@ import (
 
 // Sets are the commands on single sets.
 func Sets() []Spec {
-	chance := []string{"nondeterministic_output"}
+	random := []string{"nondeterministic_output"}
 	specs := []Spec{
 		{Name: "SADD", Syntax: "key member [member ...]",
 			Summary: "Add one or more members to a set", Since: "1.0.0", Group: "set",
 			Complexity: "O(1) for each element added, so O(N) to add N elements when the command is called with multiple arguments.",
-			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACL: acl.Set, Write: sAdd, Idle: addNothing},
+			Arity:      AtLeast(3), Keys: KeyAt(1).As(pushAccess), Flags: DenyOOM | Fast, ACL: acl.Set, Write: sAdd, NoOp: sAddNoOp},
 		{Name: "SREM", Syntax: "key member [member ...]",
 			Summary: "Remove one or more members from a set", Since: "1.0.0", Group: "set",
 			Complexity: "O(N) where N is the number of members to be removed.",
-			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, ACL: acl.Set, Write: sRem, Idle: sRemNothing},
+			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, ACL: acl.Set, Write: sRem, NoOp: sRemNoOp},
 		{Name: "SMOVE", Syntax: "source destination member",
 			Summary: "Move a member from one set to another", Since: "1.0.0", Group: "set", Complexity: "O(1)",
-			Arity: Exactly(4), Keys: KeysFromTo(1, 2, 1).With(KeySpec{Index: 1, Access: popAccess}, KeySpec{Index: 2, Access: pushAccess}),
+			Arity: Exactly(4), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: popAccess}, KeySpec{Index: 2, Access: pushAccess}),
 			Flags: Fast, ACL: acl.Set, Write: sMove},
 		{Name: "SPOP", Syntax: "key [count]",
 			Summary: "Remove and return one or multiple random members from a set", Since: "1.0.0", Group: "set",
 			Complexity: "Without the count argument O(1), otherwise O(N) where N is the value of the passed count.",
-			Arity:      AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast, ACL: acl.Set, Tips: chance, Write: sPop, Idle: popNothing},
+			Arity:      AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast, ACL: acl.Set, Tips: random, Write: sPop, NoOp: popNoOp},
 		{Name: "SMEMBERS", Syntax: "key",
 			Summary: "Get all the members in a set", Since: "1.0.0", Group: "set", Complexity: "O(N) where N is the set cardinality.",
 			Arity: Exactly(2), Keys: KeyAt(1), ACL: acl.Set, Tips: []string{"nondeterministic_output_order"}, Read: sMembers},
@@ -44,11 +44,11 @@ func Sets() []Spec {
 		{Name: "SRANDMEMBER", Syntax: "key [count]",
 			Summary: "Get one or multiple random members from a set", Since: "1.0.0", Group: "set",
 			Complexity: "Without the count argument O(1), otherwise O(N) where N is the absolute value of the passed count.",
-			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Set, Tips: chance, Read: sRandMember},
+			Arity:      AtLeast(2), Keys: KeyAt(1), ACL: acl.Set, Tips: random, Read: sRandMember},
 		{Name: "SSCAN", Syntax: "key cursor [MATCH pattern] [COUNT count]",
 			Summary: "Incrementally iterate Set elements", Since: "2.8.0", Group: "set",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return back to 0. N is the number of elements inside the collection..",
-			Arity:      AtLeast(3), Keys: KeyAt(1), ACL: acl.Set, Tips: chance, Read: sScan},
+			Arity:      AtLeast(3), Keys: KeyAt(1), ACL: acl.Set, Tips: random, Read: sScan},
 	}
 	return append(specs, setCombinations()...)
 }
@@ -83,7 +83,7 @@ func sRem(c *WriteCall) (resp.Value, error) {
 	}
 	if removed > 0 {
 		c.Tx.Notify(keyspace.ClassSet, "srem", c.At(1))
-		s.Gone()
+		s.NotifyIfDeleted()
 	}
 	return resp.Int(int64(removed)), nil
 }
@@ -104,7 +104,7 @@ func sMove(c *WriteCall) (resp.Value, error) {
 		return resp.Int(0), nil
 	}
 	c.Tx.Notify(keyspace.ClassSet, "srem", c.At(1))
-	from.Gone()
+	from.NotifyIfDeleted()
 	if to.Add(c.At(3)) {
 		c.Tx.Notify(keyspace.ClassSet, "sadd", c.At(2))
 	}
@@ -116,7 +116,7 @@ func sPop(c *WriteCall) (resp.Value, error) {
 	switch {
 	case many:
 		var err error
-		if count, err = c.positive(2, errNotPositive); err != nil {
+		if count, err = c.nonNegative(2, errNotPositive); err != nil {
 			return resp.None, err
 		}
 	case c.Len() > 3:
@@ -133,11 +133,11 @@ func sPop(c *WriteCall) (resp.Value, error) {
 	}
 	names := s.Pop(int(min(count, math.MaxInt32)))
 	c.Tx.Notify(keyspace.ClassSet, "spop", c.At(1))
-	s.Gone()
+	s.NotifyIfDeleted()
 	if !many {
 		return resp.Bulk(names[0]), nil
 	}
-	reply := c.items(len(names))
+	reply := c.newListReply(len(names))
 	for _, name := range names {
 		reply.add(resp.Bulk(name))
 	}
@@ -146,10 +146,10 @@ func sPop(c *WriteCall) (resp.Value, error) {
 
 func sMembers(c *ReadCall) (resp.Value, error) {
 	s, err := c.View.SetAt(c.At(1))
-	if err != nil || c.View.TooLong(s.Len()) {
+	if err != nil || c.View.DeferIfLong(s.Len()) {
 		return resp.Set(), err
 	}
-	reply := c.long()
+	reply := c.startReply()
 	reply.Set(s.Len())
 	s.All(func(name []byte) bool {
 		reply.Bulk(name)
@@ -198,7 +198,7 @@ func sRandMember(c *ReadCall) (resp.Value, error) {
 	case !s.Exists() || count == 0:
 		return resp.Array(), nil
 	}
-	numbers, ok, err := c.chosen(count, s.Len())
+	numbers, ok, err := c.randomIndexes(count, s.Len())
 	if !ok {
 		return resp.Array(), err
 	}
@@ -212,7 +212,7 @@ func sScan(c *ReadCall) (resp.Value, error) {
 	}
 	s, err := c.View.SetAt(c.At(1))
 	if err != nil || !s.Exists() {
-		return scanReply(0, items{}), err
+		return scanReply(0, listReply{}), err
 	}
 	o, err := c.scanOptions(3, false)
 	if err != nil {
@@ -222,11 +222,11 @@ func sScan(c *ReadCall) (resp.Value, error) {
 	if c.View.ScansWhole(&s, cursor) {
 		n = s.Len()
 	}
-	if c.View.Long(min(n, s.Len())) {
+	if c.View.DeferLongRead(min(n, s.Len())) {
 		return resp.Array(), nil
 	}
-	list := c.items(0)
-	c.View.Seeks()
+	list := c.newListReply(0)
+	c.View.ChargeSeek()
 	next := s.Scan(cursor, n, func(name []byte) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
 			list.add(resp.Bulk(name))

@@ -23,7 +23,7 @@ func setCombinations() []Spec {
 	}
 	store := func(name, access, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "destination key [key ...]", Summary: summary, Since: "1.0.0", Group: "set", Complexity: cost,
-			Arity: AtLeast(3), Keys: KeysFromTo(1, -1, 1).With(KeySpec{Index: 1, Access: access}, KeySpec{Index: 2, Last: -1, Step: 1, Access: "RO access"}),
+			Arity: AtLeast(3), Keys: KeysFromTo(1, -1, 1).WithSpecs(KeySpec{Index: 1, Access: access}, KeySpec{Index: 2, Last: -1, Step: 1, Access: "RO access"}),
 			Flags: DenyOOM, ACL: acl.Set, Write: write}
 	}
 	card := func(name, options, since, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
@@ -46,19 +46,19 @@ func setCombinations() []Spec {
 	}
 }
 
-func sInter(c *ReadCall) (resp.Value, error) { return showSets(c, keyspace.Inter) }
-func sUnion(c *ReadCall) (resp.Value, error) { return showSets(c, keyspace.Union) }
-func sDiff(c *ReadCall) (resp.Value, error)  { return showSets(c, keyspace.Diff) }
+func sInter(c *ReadCall) (resp.Value, error) { return combinedSetsReply(c, keyspace.Inter) }
+func sUnion(c *ReadCall) (resp.Value, error) { return combinedSetsReply(c, keyspace.Union) }
+func sDiff(c *ReadCall) (resp.Value, error)  { return combinedSetsReply(c, keyspace.Diff) }
 
-func showSets(c *ReadCall, how keyspace.Combine) (resp.Value, error) {
+func combinedSetsReply(c *ReadCall, combine keyspace.Combine) (resp.Value, error) {
 	sets, ok, err := readSets(c, c.From(1))
 	if !ok {
 		return resp.Set(), err
 	}
-	list := c.items(0)
+	list := c.newListReply(0)
 	c.View.Unlocked(func() {
-		how(sets, func(name []byte) bool {
-			c.View.Replies(1)
+		combine(sets, func(name []byte) bool {
+			c.View.ChargeReplies(1)
 			list.add(resp.Bulk(name))
 			return true
 		})
@@ -66,7 +66,7 @@ func showSets(c *ReadCall, how keyspace.Combine) (resp.Value, error) {
 	return list.set(), nil
 }
 
-// readSets returns the sets at keys; absent ones are empty. ok is false after an error, and if another goroutine has to read them.
+// readSets returns the sets at keys; missing ones are empty. ok is false after an error, or if the read has to move to the worker pool.
 func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.Members, ok bool, err error) {
 	sets, total := make([]keyspace.Members, 0, len(keys)), 0
 	for _, key := range keys {
@@ -77,8 +77,8 @@ func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.Members, ok bool, err
 		sets = append(sets, s)
 		total += s.Len()
 	}
-	c.View.Combines(len(keys)) // after the sets have added to the budget
-	return sets, !c.View.TooLong(total), nil
+	c.View.ChargeSources(len(keys)) // after the sets have raised the budget
+	return sets, !c.View.DeferIfLong(total), nil
 }
 
 func sInterStore(c *WriteCall) (resp.Value, error) {
@@ -89,18 +89,18 @@ func sUnionStore(c *WriteCall) (resp.Value, error) {
 }
 func sDiffStore(c *WriteCall) (resp.Value, error) { return storeSets(c, keyspace.Diff, "sdiffstore") }
 
-func storeSets(c *WriteCall, how keyspace.Combine, event string) (resp.Value, error) {
+func storeSets(c *WriteCall, combine keyspace.Combine, event string) (resp.Value, error) {
 	sets := make([]keyspace.Members, 0, c.Len()-2)
 	for _, key := range c.From(2) {
 		s, err := c.Tx.SetAt(key)
-		c.Tx.Looked(key, err != nil || s.Len() > 0)
+		c.Tx.CountLookup(key, err != nil || s.Len() > 0)
 		if err != nil {
 			return resp.None, err
 		}
 		sets = append(sets, s.Members())
 	}
-	c.Tx.Combines(len(sets))
-	names := keyspace.CombineNames(how, sets)
+	c.Tx.ChargeSources(len(sets))
+	names := keyspace.CombineNames(combine, sets)
 	c.Tx.StoreSet(c.At(1), names, event)
 	return resp.Int(int64(len(names))), nil
 }
@@ -110,7 +110,7 @@ func sUnionCard(c *ReadCall) (resp.Value, error) { return countSets(c, keyspace.
 func sDiffCard(c *ReadCall) (resp.Value, error)  { return countSets(c, keyspace.Diff, false) }
 
 // countSets counts the members of a combination. approx allows the option APPROX, which changes nothing: the count is always exact.
-func countSets(c *ReadCall, how keyspace.Combine, approx bool) (resp.Value, error) {
+func countSets(c *ReadCall, combine keyspace.Combine, approx bool) (resp.Value, error) {
 	n, err := c.Int(1)
 	switch {
 	case err != nil || n < 1:
@@ -122,7 +122,7 @@ func countSets(c *ReadCall, how keyspace.Combine, approx bool) (resp.Value, erro
 	for i := 2 + int(n); i < c.Len(); i++ {
 		switch {
 		case c.Is(i, "LIMIT") && i+1 < c.Len():
-			if limit, err = c.positive(i+1, errLimitTooLess); err != nil {
+			if limit, err = c.nonNegative(i+1, errLimitNegative); err != nil {
 				return resp.None, err
 			}
 			i++
@@ -140,7 +140,7 @@ func countSets(c *ReadCall, how keyspace.Combine, approx bool) (resp.Value, erro
 	}
 	count := int64(0)
 	c.View.Unlocked(func() {
-		how(sets, func([]byte) bool {
+		combine(sets, func([]byte) bool {
 			count++
 			return count < limit
 		})

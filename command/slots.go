@@ -10,36 +10,35 @@ import (
 // ErrCrossSlot refuses a command, or a transaction, with keys of several slots.
 const ErrCrossSlot Error = "CROSSSLOT Keys in request don't hash to the same slot"
 
-// Slot returns the slot of the command's keys. with is the slot of the keys before them in the same request, or slot.None; a command without
-// keys returns it. The error is ErrCrossSlot.
-func (s *Spec) Slot(argv [][]byte, with int) (int, error) {
-	var room [8]int
-	for _, i := range s.Keys.Positions(room[:0], argv) {
+// Slot returns the slot of the command's keys. previous is the slot of earlier keys in the same request, or slot.None; it is also the result for a command without keys. The only error is ErrCrossSlot.
+func (s *Spec) Slot(argv [][]byte, previous int) (int, error) {
+	var buf [8]int
+	for _, i := range s.Keys.Positions(buf[:0], argv) {
 		n := slot.Of(argv[i])
-		if with != slot.None && n != with {
+		if previous != slot.None && n != previous {
 			return slot.None, ErrCrossSlot
 		}
-		with = n
+		previous = n
 	}
-	return with, nil
+	return previous, nil
 }
 
 // Errors of commands in a cluster of several shards.
 const (
-	// ErrMoving refuses a command that can run when slots have changed their owner, which takes a moment.
+	// ErrMoving refuses a command while slots change their owner. That takes only a moment, and the command can then be retried.
 	ErrMoving Error = "TRYAGAIN slots are changing their shard; the command was not applied"
 
-	errOneShard      Error = "ERR this command is not allowed in a cluster of several shards"
-	errNestedSlots   Error = "ERR Script attempted to access keys that do not hash to the same slot"
-	errNestedForeign Error = "ERR Script attempted to access a non local key in a cluster node"
+	errSingleShardOnly Error = "ERR this command is not allowed in a cluster of several shards"
+	errNestedSlots     Error = "ERR Script attempted to access keys that do not hash to the same slot"
+	errNestedForeign   Error = "ERR Script attempted to access a non local key in a cluster node"
 )
 
-// InShard is Slot for a group that is a shard. It also returns an error for commands that would reach beyond their slot.
-func (s *Spec) InShard(t *slot.Table, argv [][]byte, with int) (int, error) {
+// SlotInShard is like Slot, for a group that is a shard. It also returns an error for commands that would access data outside their slot.
+func (s *Spec) SlotInShard(t *slot.Table, argv [][]byte, previous int) (int, error) {
 	switch {
-	case s.Flags&OneShard != 0:
-		return slot.None, errOneShard
-	case t.Out != nil && (s.Name == "FLUSHALL" || s.Name == "FLUSHDB"): // the target would keep the keys, and this shard may still need them
+	case s.Flags&SingleShardOnly != 0:
+		return slot.None, errSingleShardOnly
+	case t.Handoff != nil && (s.Name == "FLUSHALL" || s.Name == "FLUSHDB"): // the target would keep the keys, and this shard may still need them
 		return slot.None, ErrMoving
 	case s.Name == "SORT" || s.Name == "SORT_RO":
 		for _, use := range sortPatterns(nil, argv) {
@@ -48,18 +47,18 @@ func (s *Spec) InShard(t *slot.Table, argv [][]byte, with int) (int, error) {
 			}
 		}
 	}
-	return s.Slot(argv, with)
+	return s.Slot(argv, previous)
 }
 
-// staysInSlot reports whether all keys that a pattern of SORT forms are in a slot. They are if it has their tag in front of the star.
+// staysInSlot reports whether all keys formed by a SORT pattern are in slot n. That is the case if the pattern has a hash tag of that slot before the asterisk.
 func staysInSlot(pattern []byte, n int) bool {
-	front, _, forms := bytes.Cut(pattern, []byte("*"))
-	return !forms || len(slot.Tag(front)) < len(front) && slot.Of(front) == n
+	prefix, _, hasStar := bytes.Cut(pattern, []byte("*"))
+	return !hasStar || len(slot.Tag(prefix)) < len(prefix) && slot.Of(prefix) == n
 }
 
-// admitSlot refuses a script's command unless its keys are served here, and are in the slot of those that the script has used before.
+// admitSlot refuses a script's command unless its keys are served by this shard and are in the same slot as the script's earlier keys.
 func (n *Nested) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
-	of, err := spec.InShard(t, argv, n.slot-1)
+	of, err := spec.SlotInShard(t, argv, n.slot-1)
 	switch {
 	case err == ErrCrossSlot:
 		return errNestedSlots

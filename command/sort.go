@@ -21,11 +21,11 @@ func Sorts() []Spec {
 	return []Spec{
 		{Name: "SORT", Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE destination]",
 			Summary: "Sort the elements in a list, set or sorted set", Since: "1.0.0", Group: "generic", Complexity: cost,
-			Arity: AtLeast(2), Keys: Keys{First: 1, Last: 1, Step: 1, Find: sortKeys}.With(sorted, unknown, KeySpec{Access: "OW update", Notes: store}),
-			Flags: DenyOOM | Movable, ACL: categories, Differs: servedAsRead("no STORE"), Read: sortRead, Write: sortInto, Stores: sortStores},
+			Arity: AtLeast(2), Keys: Keys{First: 1, Last: 1, Step: 1, Find: sortKeys}.WithSpecs(sorted, unknown, KeySpec{Access: "OW update", Notes: store}),
+			Flags: DenyOOM | Movable, ACL: categories, Differs: servedAsRead("no STORE"), Read: sortRead, Write: sortInto, WritesIf: sortStores},
 		{Name: "SORT_RO", Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
 			Summary: "Sort the elements in a list, set or sorted set. Read-only variant of SORT.", Since: "7.0.0", Group: "generic", Complexity: cost,
-			Arity: AtLeast(2), Keys: KeyAt(1).With(sorted, unknown), Flags: Movable, ACL: categories, Read: sortRead},
+			Arity: AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), Flags: Movable, ACL: categories, Read: sortRead},
 	}
 }
 
@@ -53,8 +53,8 @@ func sortKeys(argv [][]byte) []int {
 
 func sortStores(argv [][]byte) bool { return len(sortKeys(argv)) > 1 }
 
-// sorting reads the options. store is the destination, or nil without one.
-func (a args) sorting(mayStore bool) (s keyspace.Sorting, store []byte, err error) {
+// sortOptions reads the options. store is the destination, or nil without one.
+func (a args) sortOptions(mayStore bool) (s keyspace.SortOptions, store []byte, err error) {
 	s.Count = -1
 	for i := 2; i < len(a); i++ {
 		left := len(a) - i - 1
@@ -74,7 +74,7 @@ func (a args) sorting(mayStore bool) (s keyspace.Sorting, store []byte, err erro
 			}
 			i += 2
 		case a.Is(i, "STORE") && left >= 1 && mayStore:
-			store, s.Stable, s.Ordered = a[i+1], true, true
+			store, s.Stored, s.Ordered = a[i+1], true, true
 			i++
 		case a.Is(i, "BY") && left >= 1:
 			s.By = append([]byte{}, a[i+1]...)
@@ -102,14 +102,14 @@ func sortReply(items [][]byte) resp.Value {
 }
 
 func sortRead(c *ReadCall) (resp.Value, error) {
-	s, _, err := c.sorting(false)
+	s, _, err := c.sortOptions(false)
 	if err != nil {
 		return resp.None, err
 	}
 	s.Ordered = c.inScript
 	sorted, err := c.View.Sort(c.At(1), s)
-	list := c.items(len(sorted))
-	c.View.Apart(func() {
+	list := c.newListReply(len(sorted))
+	c.View.UnlockedIfPinned(func() {
 		for _, item := range sorted {
 			list.add(bulkOrNull(item, item != nil))
 		}
@@ -118,18 +118,18 @@ func sortRead(c *ReadCall) (resp.Value, error) {
 }
 
 func sortInto(c *WriteCall) (resp.Value, error) {
-	s, store, err := c.sorting(true)
+	s, store, err := c.sortOptions(true)
 	if err != nil {
 		return resp.None, err
 	}
-	c.Tx.Lookup(c.At(1)) // first delete the key if it is past its deadline
+	c.Tx.Lookup(c.At(1)) // first delete the key if it has expired
 	view := c.Tx.ReadView()
 	items, err := view.Sort(c.At(1), s)
 	if err != nil || store == nil {
 		return sortReply(items), err
 	}
 	for i, item := range items {
-		if c.Tx.Copies(len(item)); c.Tx.Fork() == nil || s.Get != nil { // a fork frees no collection that is replaced
+		if c.Tx.ChargeCopy(len(item)); c.Tx.Scratch() == nil || s.Get != nil { // a scratch store does not free a collection that is replaced
 			items[i] = append([]byte{}, item...)
 		}
 	}

@@ -12,20 +12,20 @@ import (
 
 // Errors of stream commands.
 const (
-	errStreamID        Error = "ERR Invalid stream ID specified as stream command argument"
-	errStreamZero      Error = "ERR The ID specified in XADD must be greater than 0-0"
-	errStreamOrder     Error = "ERR The ID specified in XADD is equal or smaller than the target stream top item"
-	errStreamFull      Error = "ERR The stream has exhausted the last possible ID, unable to add more items"
-	errMaxLen          Error = "ERR The MAXLEN argument must be >= 0."
-	errTrimLimit       Error = "ERR The LIMIT argument must be >= 0."
-	errTrimTwice       Error = "ERR syntax error, MAXLEN and MINID options at the same time are not compatible"
-	errTrimNone        Error = "ERR syntax error, XTRIM must be called with a trimming strategy"
-	errLimitAlone      Error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
-	errLimitExact      Error = "ERR syntax error, LIMIT cannot be used without the special ~ option"
-	errAddedNegative   Error = "ERR entries_added must be positive"
-	errSetIDSmaller    Error = "ERR The ID specified in XSETID is smaller than the target stream top item"
-	errSetIDDeleted    Error = "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"
-	errSetIDAddedFewer Error = "ERR The entries_added specified in XSETID is smaller than the target stream length"
+	errStreamID         Error = "ERR Invalid stream ID specified as stream command argument"
+	errStreamZero       Error = "ERR The ID specified in XADD must be greater than 0-0"
+	errStreamOrder      Error = "ERR The ID specified in XADD is equal or smaller than the target stream top item"
+	errStreamFull       Error = "ERR The stream has exhausted the last possible ID, unable to add more items"
+	errMaxLen           Error = "ERR The MAXLEN argument must be >= 0."
+	errTrimLimit        Error = "ERR The LIMIT argument must be >= 0."
+	errTrimTwice        Error = "ERR syntax error, MAXLEN and MINID options at the same time are not compatible"
+	errTrimNone         Error = "ERR syntax error, XTRIM must be called with a trimming strategy"
+	errLimitWithoutTrim Error = "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy"
+	errLimitExact       Error = "ERR syntax error, LIMIT cannot be used without the special ~ option"
+	errAddedNegative    Error = "ERR entries_added must be positive"
+	errSetIDSmaller     Error = "ERR The ID specified in XSETID is smaller than the target stream top item"
+	errSetIDDeleted     Error = "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id"
+	errSetIDAddedFewer  Error = "ERR The entries_added specified in XSETID is smaller than the target stream length"
 )
 
 // streamGroup is the documentation group of the commands on streams.
@@ -37,7 +37,7 @@ func Streams() []Spec {
 	list := []Spec{
 		{Name: "XADD", Syntax: "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]",
 			Summary: "Appends a new entry to a stream", Complexity: "O(1) when adding a new entry, O(N) when trimming where N being the number of entries evicted.",
-			Arity: AtLeast(5), Keys: KeyAt(1).As("RW update").Noted("UPDATE instead of INSERT because of the optional trimming feature"), Flags: DenyOOM | Fast,
+			Arity: AtLeast(5), Keys: KeyAt(1).As("RW update").WithNotes("UPDATE instead of INSERT because of the optional trimming feature"), Flags: DenyOOM | Fast,
 			Tips: []string{"nondeterministic_output"}, Write: xAdd},
 		{Name: "XDEL", Syntax: "key id [id ...]",
 			Summary:    "Removes the specified entries from the stream. Returns the number of items actually deleted, that may be different from the number of IDs passed in case certain IDs do not exist.",
@@ -58,8 +58,8 @@ func Streams() []Spec {
 	list = append(list, newerStreams()...)
 	for i := range list {
 		s := &list[i]
-		if s.Group = streamGroup; s.Needs == 0 {
-			s.Needs = needs
+		if s.Group = streamGroup; s.SemanticsMin == 0 {
+			s.SemanticsMin = needs
 		}
 		if s.Since == "" {
 			s.Since = "5.0.0"
@@ -68,7 +68,7 @@ func Streams() []Spec {
 			s.ACL = acl.Stream
 		}
 		for j := range s.Sub {
-			s.Sub[j].Group, s.Sub[j].ACL, s.Sub[j].Needs = streamGroup, acl.Stream, needs
+			s.Sub[j].Group, s.Sub[j].ACL, s.Sub[j].SemanticsMin = streamGroup, acl.Stream, needs
 			if s.Sub[j].Since == "" {
 				s.Sub[j].Since = "5.0.0"
 			}
@@ -77,18 +77,18 @@ func Streams() []Spec {
 	return list
 }
 
-// streamNumber reads one part of an id. Like strtoull, which Redis uses, it allows spaces and a plus sign in front.
+// streamNumber parses one part of an ID. Like strtoull, which Redis uses, it allows leading spaces and a plus sign.
 func streamNumber(b []byte) (uint64, bool) {
 	digits := bytes.TrimLeft(b, " \t\n\v\f\r")
 	n, err := strconv.ParseUint(string(bytes.TrimPrefix(digits, []byte("+"))), 10, 64)
 	return n, err == nil
 }
 
-// streamID reads an id. If it has no sequence number, that becomes seq.
+// streamID parses an ID. seq is the default for a missing sequence number.
 func streamID(b []byte, seq uint64) (id keyspace.StreamID, err error) {
 	millis, rest, whole := bytes.Cut(b, []byte("-"))
 	var ok bool
-	if id.Millis, ok = streamNumber(millis); !ok || len(b) > streamIDMax {
+	if id.Millis, ok = streamNumber(millis); !ok || len(b) > streamIDLenMax {
 		return id, errStreamID
 	}
 	if id.Seq = seq; whole {
@@ -99,8 +99,8 @@ func streamID(b []byte, seq uint64) (id keyspace.StreamID, err error) {
 	return id, nil
 }
 
-// streamIDMax is the longest text that may be an id.
-const streamIDMax = 127
+// streamIDLenMax is the maximum length of the text of an ID.
+const streamIDLenMax = 127
 
 // streamBound is streamID that also takes "-" and "+", for the first and the last possible id.
 func streamBound(b []byte, seq uint64) (keyspace.StreamID, error) {
@@ -128,45 +128,45 @@ func (a args) streamIDs(i int) ([]keyspace.StreamID, error) {
 
 func streamIDBulk(id keyspace.StreamID) resp.Value { return resp.Bulk(id.Append(nil)) }
 
-// streamAdding has the options of XADD and XTRIM.
-type streamAdding struct {
-	trim    keyspace.Trimming
-	trims   bool
-	limited bool
-	noMake  bool
-	newer   bool // it has options that Redis 7.0 does not have
-	next    int  // index of the first argument behind the options
+// addOptions has the options of XADD and XTRIM.
+type addOptions struct {
+	trim            keyspace.TrimOptions
+	trims           bool
+	hasLimit        bool
+	noMkStream      bool
+	hasNewerOptions bool // options that Redis 7.0 does not have were given
+	nextArg         int  // index of the first argument after the options
 
-	producer []byte // the program that adds the entry; with it, an entry that is sent again is not added again
-	sent     []byte // the producer's own id of the entry; nil to make one from the content
+	producer     []byte // the producer ID; if it is set, an entry that is sent twice is only added once
+	idempotentID []byte // the producer's ID of the entry; nil to derive one from the content
 }
 
 // streamOptions reads the options of XADD, up to the id, or of XTRIM.
-func (a args) streamOptions(adds bool) (o streamAdding, err error) {
+func (a args) streamOptions(isAdd bool) (o addOptions, err error) {
 	i := 2
 	for ; i < len(a); i++ {
 		more := len(a) - 1 - i
-		if n, err := o.newerOption(a, i, adds); err != nil {
+		if n, err := o.newerOption(a, i, isAdd); err != nil {
 			return o, err
 		} else if n > 0 {
 			i += n - 1
 			continue
 		}
 		switch {
-		case adds && string(a[i]) == "*":
-			o.next = i
-			return o, o.check(adds)
+		case isAdd && string(a[i]) == "*":
+			o.nextArg = i
+			return o, o.check(isAdd)
 		case more > 0 && (a.Is(i, "MAXLEN") || a.Is(i, "MINID")):
 			if o.trims {
 				return o, errTrimTwice
 			}
 			o.trims, o.trim.ByID = true, a.Is(i, "MINID")
 			if next := string(a[i+1]); more > 1 && (next == "~" || next == "=") {
-				o.trim.About = next == "~"
+				o.trim.Approximate = next == "~"
 				i++
 			}
 			i++
-			if err := o.threshold(a, i); err != nil {
+			if err := o.parseThreshold(a, i); err != nil {
 				return o, err
 			}
 		case more > 0 && a.Is(i, "LIMIT"):
@@ -177,51 +177,51 @@ func (a args) streamOptions(adds bool) (o streamAdding, err error) {
 			if err != nil {
 				return o, err
 			}
-			o.limited = true
-		case adds && a.Is(i, "NOMKSTREAM"):
-			o.noMake = true
-		case adds:
-			o.next = i
-			if _, _, err := addedID(a[i]); err != nil {
+			o.hasLimit = true
+		case isAdd && a.Is(i, "NOMKSTREAM"):
+			o.noMkStream = true
+		case isAdd:
+			o.nextArg = i
+			if _, _, err := parseAddID(a[i]); err != nil {
 				return o, err
 			}
-			return o, o.check(adds)
+			return o, o.check(isAdd)
 		default:
 			return o, errSyntax
 		}
 	}
-	o.next = i
-	return o, o.check(adds)
+	o.nextArg = i
+	return o, o.check(isAdd)
 }
 
-func (o *streamAdding) threshold(a args, i int) (err error) {
+func (o *addOptions) parseThreshold(a args, i int) (err error) {
 	if o.trim.ByID {
-		o.trim.Least, err = streamID(a[i], 0)
+		o.trim.MinID, err = streamID(a[i], 0)
 		return err
 	}
-	if o.trim.Most, err = a.Int(i); err == nil && o.trim.Most < 0 {
+	if o.trim.MaxLen, err = a.Int(i); err == nil && o.trim.MaxLen < 0 {
 		err = errMaxLen
 	}
 	return err
 }
 
 // check refuses options that exclude each other, and sets the limit of approximate trimming.
-func (o *streamAdding) check(adds bool) error {
+func (o *addOptions) check(isAdd bool) error {
 	switch {
-	case o.limited && !o.trims:
-		return errLimitAlone
-	case !adds && !o.trims:
+	case o.hasLimit && !o.trims:
+		return errLimitWithoutTrim
+	case !isAdd && !o.trims:
 		return errTrimNone
-	case o.limited && !o.trim.About:
+	case o.hasLimit && !o.trim.Approximate:
 		return errLimitExact
-	case !o.limited && o.trim.About:
-		o.trim.Limit = keyspace.TrimUsual
+	case !o.hasLimit && o.trim.Approximate:
+		o.trim.Limit = keyspace.TrimLimitDefault
 	}
 	return nil
 }
 
-// addedID reads the id of a new entry. next reports whether its sequence number is to be chosen.
-func addedID(b []byte) (id keyspace.StreamID, next bool, err error) {
+// parseAddID parses the ID of a new entry. autoSeq reports whether its sequence number is to be generated.
+func parseAddID(b []byte) (id keyspace.StreamID, autoSeq bool, err error) {
 	if millis, found := bytes.CutSuffix(b, []byte("-*")); found {
 		id, err = streamID(millis, 0)
 		return id, true, err
@@ -235,18 +235,18 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, c.textAsRelease2(err)
 	}
-	if o.newer && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
+	if o.hasNewerOptions && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
 		return resp.None, errStreamID
 	}
-	pairs := c.From(min(o.next+1, c.Len()))
+	pairs := c.From(min(o.nextArg+1, c.Len()))
 	if len(pairs) < 2 || len(pairs)%2 == 1 {
 		return WrongArity("xadd"), nil
 	}
-	auto := string(c.At(o.next)) == "*"
+	auto := string(c.At(o.nextArg)) == "*"
 	var id keyspace.StreamID
-	next := false
+	autoSeq := false
 	if !auto {
-		if id, next, err = addedID(c.At(o.next)); err == nil && !next && id.IsZero() {
+		if id, autoSeq, err = parseAddID(c.At(o.nextArg)); err == nil && !autoSeq && id.IsZero() {
 			err = errStreamZero
 		}
 		if err != nil {
@@ -257,28 +257,28 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if o.noMake && !s.Exists() {
+	if o.noMkStream && !s.Exists() {
 		return resp.Null(), nil
 	}
 	if o.producer != nil {
-		if o.sent == nil {
-			o.sent = s.ContentID(o.producer, pairs)
+		if o.idempotentID == nil {
+			o.idempotentID = s.ContentID(o.producer, pairs)
 		}
-		if entry, ok := s.Sent(o.producer, o.sent, id); ok {
+		if entry, ok := s.CheckDuplicate(o.producer, o.idempotentID, id); ok {
 			return streamIDBulk(entry), nil
 		}
 	}
 	last := s.LastID()
-	if id, err = newID(c.Tx.Now(), last, id, auto, next); err != nil {
+	if id, err = newID(c.Tx.Now(), last, id, auto, autoSeq); err != nil {
 		return resp.None, err
 	}
 	s.Add(id, pairs)
 	if o.producer != nil {
-		s.Remember(o.producer, o.sent, id)
+		s.RecordProducerID(o.producer, o.idempotentID, id)
 	}
 	c.Tx.Notify(keyspace.ClassStream, "xadd", c.At(1))
 	if o.trims {
-		trimmed := s // Trim moves its stream to the heap; this copy spares XADD without trimming from that
+		trimmed := s // Trim makes its receiver escape to the heap; this copy avoids that for XADD without trimming
 		if trimmed.Trim(&o.trim) > 0 {
 			c.Tx.Notify(keyspace.ClassStream, "xtrim", c.At(1))
 		}
@@ -286,21 +286,21 @@ func xAdd(c *WriteCall) (resp.Value, error) {
 	return streamIDBulk(id), nil
 }
 
-// newID returns the id of a new entry, which must follow last: the given one, or one chosen from the time and last.
-func newID(now int64, last, id keyspace.StreamID, auto, next bool) (keyspace.StreamID, error) {
-	behind, ok := last.Next()
+// newID returns the ID of a new entry, which must be greater than last: either the given ID, or one generated from the time and last.
+func newID(now int64, last, id keyspace.StreamID, auto, autoSeq bool) (keyspace.StreamID, error) {
+	successor, ok := last.Next()
 	switch {
 	case !ok:
 		return id, errStreamFull
 	case auto:
 		if id.Millis = uint64(now); id.Compare(last) <= 0 {
-			id = behind
+			id = successor
 		}
-	case next && id.Millis == last.Millis:
-		if behind.Millis != last.Millis {
+	case autoSeq && id.Millis == last.Millis:
+		if successor.Millis != last.Millis {
 			return id, errStreamOrder
 		}
-		id = behind
+		id = successor
 	}
 	if id.Compare(last) <= 0 {
 		return id, errStreamOrder
@@ -326,7 +326,7 @@ func xDel(c *WriteCall) (resp.Value, error) {
 
 func xTrim(c *WriteCall) (resp.Value, error) {
 	o, err := c.streamOptions(false)
-	if err == nil && o.newer && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
+	if err == nil && o.hasNewerOptions && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
 		err = errSyntax
 	}
 	if err != nil {
@@ -344,7 +344,7 @@ func xTrim(c *WriteCall) (resp.Value, error) {
 }
 
 func xSetID(c *WriteCall) (resp.Value, error) {
-	var f keyspace.StreamFacts
+	var f keyspace.SetIDOptions
 	var err error
 	if f.Last, err = streamID(c.At(2), 0); err != nil {
 		return resp.None, err
@@ -354,7 +354,7 @@ func xSetID(c *WriteCall) (resp.Value, error) {
 		case i+1 == c.Len():
 			return resp.None, errSyntax
 		case c.Is(i, "ENTRIESADDED"):
-			n, err := c.positive(i+1, errAddedNegative)
+			n, err := c.nonNegative(i+1, errAddedNegative)
 			if err != nil {
 				if _, ok := parseInt(c.At(i + 1)); !ok {
 					err = errNotInteger
@@ -383,16 +383,16 @@ func xSetID(c *WriteCall) (resp.Value, error) {
 	if !s.Exists() {
 		return resp.None, errNoSuchKey
 	}
-	now := s.Content()
-	if now.Len() > 0 {
-		if f.Last.Compare(now.NewestID()) < 0 {
+	content := s.Content()
+	if content.Len() > 0 {
+		if f.Last.Compare(content.NewestID()) < 0 {
 			return resp.None, errSetIDSmaller
 		}
-		if f.Added != nil && *f.Added < uint64(now.Len()) {
+		if f.Added != nil && *f.Added < uint64(content.Len()) {
 			return resp.None, errSetIDAddedFewer
 		}
 	}
-	s.Set(f)
+	s.SetID(f)
 	c.Tx.Notify(keyspace.ClassStream, "xsetid", c.At(1))
 	return resp.OK(), nil
 }

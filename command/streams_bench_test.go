@@ -35,7 +35,7 @@ func (q *queueBench) run(b *testing.B, line string) string {
 }
 
 func (q *queueBench) send(b *testing.B, argv [][]byte) []byte {
-	spec := q.table.called(argv)
+	spec := q.table.resolve(argv)
 	tx := q.space.Begin(q.batch, q.now, 1)
 	q.write.Reset(argv, tx, resp.RESP2)
 	reply, err := spec.Write(&q.write)

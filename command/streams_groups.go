@@ -15,7 +15,7 @@ const (
 	eventNewConsumer       = "xgroup-createconsumer"
 )
 
-// wrongOptions returns the error of a subcommand whose options are invalid. It repeats the name as it was sent.
+// wrongOptions returns the error for a subcommand with invalid options. It quotes the name as it was sent.
 func (a args) wrongOptions(container string) Error {
 	return Error(fmt.Sprintf("ERR unknown subcommand or wrong number of arguments for '%s'. Try %s HELP.", a[1], container))
 }
@@ -48,7 +48,7 @@ func streamGroups() []Spec {
 		{Name: "XREADGROUP", Syntax: "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]",
 			Summary:    "Return new entries from a stream using a consumer group, or access the history of the pending entries for a given consumer. Can block.",
 			Complexity: "For each stream mentioned: O(M) with M being the number of elements returned. If M is constant (e.g. always asking for the first 10 elements with COUNT), you can consider it O(1). On the other side when XREADGROUP blocks, XADD will pay the O(N) time in order to serve the N clients blocked on the stream getting new data.",
-			Arity:      AtLeast(7), Keys: streamKeys(4), Flags: Blocking | Movable, Write: xReadGroup, Idle: readGroupNothing},
+			Arity:      AtLeast(7), Keys: streamKeys(4), Flags: Blocking | Movable, Write: xReadGroup, NoOp: xReadGroupNoOp},
 		{Name: "XACK", Syntax: "key group id [id ...]",
 			Summary:    "Marks a pending message as correctly processed, effectively removing it from the pending entries list of the consumer group. Return value of the command is the number of messages successfully acknowledged, that is, the IDs we were actually able to resolve in the PEL.",
 			Complexity: "O(1) for each message ID processed.",
@@ -75,13 +75,13 @@ func xGroupHelp(*ReadCall) (resp.Value, error) {
 	), nil
 }
 
-// groupOptions reads the options behind the id of XGROUP CREATE and SETID.
-func (a args) groupOptions(makes bool) (read int64, mk bool, err error) {
+// groupOptions parses the options after the ID of XGROUP CREATE and SETID.
+func (a args) groupOptions(isCreate bool) (read int64, mkStream bool, err error) {
 	read = -1
 	for i := 5; i < len(a); i++ {
 		switch {
-		case makes && a.Is(i, "MKSTREAM"):
-			mk = true
+		case isCreate && a.Is(i, "MKSTREAM"):
+			mkStream = true
 		case i+1 < len(a) && a.Is(i, "ENTRIESREAD"):
 			i++
 			if read, err = a.Int(i); err == nil && read < -1 {
@@ -94,11 +94,11 @@ func (a args) groupOptions(makes bool) (read int64, mk bool, err error) {
 			return 0, false, a.wrongOptions("XGROUP")
 		}
 	}
-	return read, mk, nil
+	return read, mkStream, nil
 }
 
 func xGroupCreate(c *WriteCall) (resp.Value, error) {
-	read, mk, err := c.groupOptions(true)
+	read, mkStream, err := c.groupOptions(true)
 	if err != nil {
 		return resp.None, err
 	}
@@ -106,7 +106,7 @@ func xGroupCreate(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if !s.Exists() && !mk {
+	if !s.Exists() && !mkStream {
 		return resp.None, errGroupKey
 	}
 	if c.Len() > 8 { // an option is given twice
@@ -118,9 +118,9 @@ func xGroupCreate(c *WriteCall) (resp.Value, error) {
 	} else if g.Last, err = streamID(c.At(4), 0); err != nil {
 		return resp.None, err
 	}
-	s.Make()
-	now := s.Content()
-	if _, has := now.Group(g.Name); has {
+	s.Create()
+	content := s.Content()
+	if _, has := content.Group(g.Name); has {
 		return resp.None, errBusyGroup
 	}
 	s.PutGroup(&g)
@@ -136,8 +136,8 @@ func (c *WriteCall) group() (s keyspace.Stream, g keyspace.StreamGroup, ok bool,
 	if !s.Exists() {
 		return s, g, false, errGroupKey
 	}
-	now := s.Content()
-	g, ok = now.Group(c.At(3))
+	content := s.Content()
+	g, ok = content.Group(c.At(3))
 	g.Name = c.At(3)
 	return s, g, ok, nil
 }
@@ -186,17 +186,17 @@ func xGroupCreateConsumer(c *WriteCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, noGroup(c.At(3), c.At(2))
 	}
-	now := s.Content()
-	if _, has := now.Consumer(g.Name, c.At(4)); has {
+	content := s.Content()
+	if _, has := content.Consumer(g.Name, c.At(4)); has {
 		return resp.Int(0), nil
 	}
-	c.see(&s, c.At(2), g.Name, c.At(4), false)
+	c.touchConsumer(&s, c.At(2), g.Name, c.At(4), false)
 	return resp.Int(1), nil
 }
 
-// see notes that a consumer was active, and publishes an event if that created it.
-func (c *WriteCall) see(s *keyspace.Stream, key, group, consumer []byte, active bool) {
-	if s.See(group, consumer, active) {
+// touchConsumer records that a consumer was seen, and publishes an event if that created the consumer.
+func (c *WriteCall) touchConsumer(s *keyspace.Stream, key, group, consumer []byte, active bool) {
+	if s.TouchConsumer(group, consumer, active) {
 		c.Tx.Notify(keyspace.ClassStream, eventNewConsumer, key)
 	}
 }
@@ -209,8 +209,8 @@ func xGroupDelConsumer(c *WriteCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, noGroup(c.At(3), c.At(2))
 	}
-	now := s.Content()
-	if _, has := now.Consumer(g.Name, c.At(4)); !has {
+	content := s.Content()
+	if _, has := content.Consumer(g.Name, c.At(4)); !has {
 		return resp.Int(0), nil
 	}
 	n := s.DropConsumer(g.Name, c.At(4))
@@ -221,7 +221,7 @@ func xGroupDelConsumer(c *WriteCall) (resp.Value, error) {
 // readStream is Tx.Stream for a command whose look-up counts as a read.
 func (c *WriteCall) readStream(key []byte) (keyspace.Stream, error) {
 	s, err := c.Tx.Stream(key)
-	c.Tx.Looked(key, err != nil || s.Exists())
+	c.Tx.CountLookup(key, err != nil || s.Exists())
 	return s, err
 }
 
@@ -230,8 +230,8 @@ func xAck(c *WriteCall) (resp.Value, error) {
 	if err != nil || !s.Exists() {
 		return resp.Int(0), err
 	}
-	now := s.Content()
-	if _, ok := now.Group(c.At(2)); !ok {
+	content := s.Content()
+	if _, ok := content.Group(c.At(2)); !ok {
 		return resp.Int(0), nil
 	}
 	ids, err := c.streamIDs(3)
@@ -248,23 +248,23 @@ func xAck(c *WriteCall) (resp.Value, error) {
 	return resp.Int(int64(n)), nil
 }
 
-// groupPart is one of the streams that XREADGROUP reads.
-type groupPart struct {
-	s    keyspace.Stream
-	news bool              // read new entries; else those that the consumer has not acknowledged
-	from keyspace.StreamID // the first of the unacknowledged ones
+// groupRead is one of the streams that XREADGROUP reads.
+type groupRead struct {
+	s          keyspace.Stream
+	newEntries bool              // if false, read the entries that the consumer has not acknowledged
+	from       keyspace.StreamID // the first unacknowledged entry to read
 }
 
 func xReadGroup(c *WriteCall) (resp.Value, error) {
-	r, err := c.streamReading(true)
+	r, err := c.readArgs(true)
 	if err == nil && r.claims && !c.Tx.Since(keyspace.SemanticsOfNewerStreams) {
 		err = errSyntax
 	}
 	if err != nil {
 		return resp.None, c.textAsRelease2(err)
 	}
-	c.Tx.Combines(2 * (len(r.keys) - 1)) // each further stream has its group and its consumer
-	parts := make([]groupPart, len(r.keys))
+	c.Tx.ChargeSources(2 * (len(r.keys) - 1)) // each additional stream needs a lookup of the group and the consumer
+	parts := make([]groupRead, len(r.keys))
 	for i, key := range r.keys {
 		if err := parts[i].find(c, &r, key, r.ids[i]); err != nil {
 			return resp.None, err
@@ -272,7 +272,7 @@ func xReadGroup(c *WriteCall) (resp.Value, error) {
 	}
 	var list []resp.Value
 	for i := range parts {
-		c.Tx.Looked(r.keys[i], true) // counted a second time, as in Redis
+		c.Tx.CountLookup(r.keys[i], true) // counted a second time, as in Redis
 		v, some := parts[i].read(c, &r, r.keys[i])
 		if !some {
 			continue
@@ -295,21 +295,21 @@ func xReadGroup(c *WriteCall) (resp.Value, error) {
 }
 
 // find looks up the stream and the group, and reads the id.
-func (p *groupPart) find(c *WriteCall, r *streamReading, key, id []byte) (err error) {
+func (p *groupRead) find(c *WriteCall, r *readArgs, key, id []byte) (err error) {
 	if p.s, err = c.readStream(key); err != nil {
 		return err
 	}
 	known := false
 	if p.s.Exists() {
-		now := p.s.Content()
-		_, known = now.Group(r.group)
+		content := p.s.Content()
+		_, known = content.Group(r.group)
 	}
 	if !known {
 		return noKeyOrGroup(key, r.group, " in XREADGROUP with GROUP option")
 	}
 	switch string(id) {
 	case ">":
-		p.news = true
+		p.newEntries = true
 		return nil
 	case "$":
 		return errLastInGroup
@@ -319,37 +319,37 @@ func (p *groupPart) find(c *WriteCall, r *streamReading, key, id []byte) (err er
 		return err
 	}
 	from, ok := after.Next()
-	p.from, p.news = from, !ok // to Redis, the last possible id means ">"
+	p.from, p.newEntries = from, !ok // Redis treats the largest possible ID as ">"
 	return nil
 }
 
 // read returns a stream's entries for the consumer. some is false if the reply leaves the stream out.
-func (p *groupPart) read(c *WriteCall, r *streamReading, key []byte) (v resp.Value, some bool) {
+func (p *groupRead) read(c *WriteCall, r *readArgs, key []byte) (v resp.Value, some bool) {
 	var reply resp.Reply
 	reply.Reset(c.Proto)
-	if !p.news {
-		c.see(&p.s, key, r.group, r.consumer, true)
-		p.readAgain(c, r, &reply)
+	if !p.newEntries {
+		c.touchConsumer(&p.s, key, r.group, r.consumer, true)
+		p.readPending(c, r, &reply)
 		return reply.Value(), true
 	}
-	now := p.s.Content()
-	g, _ := now.Group(r.group)
+	content := p.s.Content()
+	g, _ := content.Group(r.group)
 	g.Name = r.group
 	var idle []keyspace.StreamPending
 	if r.claims {
-		idle = now.IdlePending(r.group, c.Tx.Now()-r.claim, r.count)
+		idle = content.IdlePending(r.group, c.Tx.Now()-r.claimMinIdle, r.count)
 	}
-	first, n := now.Behind(g.Last)
+	first, n := content.After(g.Last)
 	if n = min(n, r.count-len(idle)); n+len(idle) == 0 {
 		return resp.None, false
 	}
 	reply.Array(len(idle) + n)
-	c.putIdle(&reply, &now, idle)
+	c.putIdle(&reply, &content, idle)
 	ids := make([]keyspace.StreamID, 0, n)
-	if c.Unheard {
-		now.IDs(first, n, func(id keyspace.StreamID) { ids = append(ids, id) })
+	if c.DiscardReply {
+		content.IDs(first, n, func(id keyspace.StreamID) { ids = append(ids, id) })
 	} else {
-		now.From(first, n, func(e *keyspace.StreamEntry) {
+		content.EntriesFrom(first, n, func(e *keyspace.StreamEntry) {
 			ids = append(ids, e.ID)
 			if r.claims {
 				putClaimed(&reply, e, 0, 0)
@@ -358,9 +358,9 @@ func (p *groupPart) read(c *WriteCall, r *streamReading, key []byte) (v resp.Val
 			}
 		})
 	}
-	c.see(&p.s, key, r.group, r.consumer, true)
+	c.touchConsumer(&p.s, key, r.group, r.consumer, true)
 	if len(idle) > 0 {
-		c.takeIdle(&p.s, r, idle)
+		c.claimIdle(&p.s, r, idle)
 	}
 	if n > 0 {
 		p.s.Deliver(g, r.consumer, ids, !r.noAck)
@@ -368,12 +368,12 @@ func (p *groupPart) read(c *WriteCall, r *streamReading, key []byte) (v resp.Val
 	return reply.Value(), true
 }
 
-// readAgain returns the entries that the consumer has not acknowledged. For those that the stream still has, this counts as another
+// readPending returns the entries that the consumer has not acknowledged. For those that the stream still has, this counts as another
 // delivery.
-func (p *groupPart) readAgain(c *WriteCall, r *streamReading, reply *resp.Reply) {
-	now := p.s.Content()
+func (p *groupRead) readPending(c *WriteCall, r *readArgs, reply *resp.Reply) {
+	content := p.s.Content()
 	var list []keyspace.StreamPending
-	now.Pending(r.group, p.from, keyspace.StreamIDMax(), func(q *keyspace.StreamPending) bool {
+	content.Pending(r.group, p.from, keyspace.StreamIDMax(), func(q *keyspace.StreamPending) bool {
 		if string(q.Consumer) == string(r.consumer) {
 			list = append(list, *q)
 		}
@@ -381,13 +381,13 @@ func (p *groupPart) readAgain(c *WriteCall, r *streamReading, reply *resp.Reply)
 	})
 	reply.Array(len(list))
 	var entry keyspace.StreamEntry
-	again := list[:0]
+	redelivered := list[:0]
 	for _, q := range list {
-		if now.One(q.ID, &entry) {
+		if content.ReadEntry(q.ID, &entry) {
 			putEntry(reply, &entry)
 			q.Consumer, q.Delivered = r.consumer, c.Tx.Now()
-			q.Deliveries = c.delivered(q.Deliveries)
-			again = append(again, q)
+			q.Deliveries = c.incrDeliveries(q.Deliveries)
+			redelivered = append(redelivered, q)
 			continue
 		}
 		reply.Array(2)
@@ -395,7 +395,7 @@ func (p *groupPart) readAgain(c *WriteCall, r *streamReading, reply *resp.Reply)
 		reply.Put(resp.NullArray())
 	}
 	e := p.s.EditPending(r.group)
-	for _, q := range again {
+	for _, q := range redelivered {
 		e.Put(q)
 	}
 	e.Flush()

@@ -32,24 +32,24 @@ func xInfoHelp(*ReadCall) (resp.Value, error) {
 	), nil
 }
 
-// infoOf returns the stream that an XINFO subcommand names. ok is false after an error, and if another goroutine has to read the stream.
-func (c *ReadCall) infoOf() (s keyspace.StreamContent, ok bool, err error) {
+// infoStream returns the stream that an XINFO subcommand names. ok is false after an error, or if the read has to move to the worker pool.
+func (c *ReadCall) infoStream() (s keyspace.StreamContent, ok bool, err error) {
 	s, ok, err = c.View.Stream(c.At(2))
 	if err == nil && !ok {
 		err = errNoSuchKey
 	}
-	return s, err == nil && !c.View.Long(s.Size()), err
+	return s, err == nil && !c.View.DeferLongRead(s.MetaLen()), err
 }
 
 func xInfoConsumers(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.infoOf()
+	s, ok, err := c.infoStream()
 	if !ok {
 		return resp.None, err
 	}
 	if _, ok := s.Group(c.At(3)); !ok {
 		return resp.None, noGroup(c.At(3), c.At(2))
 	}
-	counts, now := s.PendingSummary(c.At(3)).Of, c.View.Clock()
+	counts, now := s.PendingSummary(c.At(3)).ByConsumer, c.View.Clock()
 	var list []resp.Value
 	for _, m := range s.Consumers(c.At(3)) {
 		inactive := int64(-1)
@@ -73,7 +73,7 @@ func entriesRead(g *keyspace.StreamGroup) resp.Value {
 }
 
 func xInfoGroups(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.infoOf()
+	s, ok, err := c.infoStream()
 	if !ok {
 		return resp.None, err
 	}
@@ -90,15 +90,15 @@ func xInfoGroups(c *ReadCall) (resp.Value, error) {
 	return resp.Array(list...), nil
 }
 
-// infoCount is how many entries of each list XINFO STREAM FULL shows without COUNT.
-const infoCount = 10
+// infoCountDefault is how many entries of each list XINFO STREAM FULL shows without COUNT.
+const infoCountDefault = 10
 
 func xInfoStream(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.infoOf()
+	s, ok, err := c.infoStream()
 	if !ok {
 		return resp.None, err
 	}
-	full, count := c.Len() > 3, int64(infoCount)
+	full, count := c.Len() > 3, int64(infoCountDefault)
 	if full && (!c.Is(3, "FULL") || c.Len() != 4 && (c.Len() != 6 || !c.Is(4, "COUNT"))) {
 		return resp.None, c.wrongOptions("XINFO")
 	}
@@ -107,27 +107,27 @@ func xInfoStream(c *ReadCall) (resp.Value, error) {
 			return resp.None, err
 		}
 		if count < 0 {
-			count = infoCount
+			count = infoCountDefault
 		} else if count == 0 {
 			count = countAll
 		}
 	}
 	shown := int(min(int64(s.Len()), count))
-	if full && c.View.Long(shown) {
+	if full && c.View.DeferLongRead(shown) {
 		return resp.None, nil
 	}
-	node := c.View.StreamNode()
+	node := c.View.StreamNodeEntries()
 	nodes := (int64(s.Len()) + node - 1) / node
 	info := []resp.Value{
 		resp.BulkString("length"), resp.Int(int64(s.Len())),
 		resp.BulkString("radix-tree-keys"), resp.Int(nodes),
 		resp.BulkString("radix-tree-nodes"), resp.Int(nodes + 1),
 		resp.BulkString("last-generated-id"), streamIDBulk(s.LastID()),
-		resp.BulkString("max-deleted-entry-id"), streamIDBulk(s.Deleted()),
+		resp.BulkString("max-deleted-entry-id"), streamIDBulk(s.MaxDeletedID()),
 		resp.BulkString("entries-added"), resp.Int(int64(s.Added())),
 		resp.BulkString("recorded-first-entry-id"), streamIDBulk(s.FirstID()),
 	}
-	info = append(info, onceInfo(&s)...)
+	info = append(info, idempotencyInfo(&s)...)
 	if !full {
 		info = append(info,
 			resp.BulkString("groups"), resp.Int(int64(s.GroupCount())),
@@ -135,7 +135,7 @@ func xInfoStream(c *ReadCall) (resp.Value, error) {
 			resp.BulkString("last-entry"), infoEntry(&s, s.NewestID()))
 		return resp.Map(info...), nil
 	}
-	reply := c.long()
+	reply := c.startReply()
 	reply.Array(shown)
 	s.Range(keyspace.StreamID{}, keyspace.StreamIDMax(), shown, false, func(e *keyspace.StreamEntry) { putEntry(reply, e) })
 	var groups []resp.Value
@@ -147,7 +147,7 @@ func xInfoStream(c *ReadCall) (resp.Value, error) {
 
 func infoEntry(s *keyspace.StreamContent, id keyspace.StreamID) resp.Value {
 	var e keyspace.StreamEntry
-	if !s.One(id, &e) {
+	if !s.ReadEntry(id, &e) {
 		return resp.Null()
 	}
 	return entryValue(&e)
@@ -161,29 +161,29 @@ func entryValue(e *keyspace.StreamEntry) resp.Value {
 	return resp.Array(streamIDBulk(e.ID), resp.Array(pairs...))
 }
 
-// infoGroup shows a group with its consumers. It has the first count entries of each list of pending ones.
+// infoGroup returns the description of a group and its consumers, with the first count entries of each pending list.
 func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup, count int64) resp.Value {
 	members := s.Consumers(g.Name)
-	place := make(map[string]int, len(members))
+	index := make(map[string]int, len(members))
 	for i := range members {
-		place[string(members[i].Name)] = i
+		index[string(members[i].Name)] = i
 	}
-	of, counts, total := make([]items, len(members)), make([]int64, len(members)), int64(0)
-	for i := range of {
-		of[i] = c.moreItems()
+	byConsumer, counts, total := make([]listReply, len(members)), make([]int64, len(members)), int64(0)
+	for i := range byConsumer {
+		byConsumer[i] = c.extraListReply()
 	}
-	pending := c.moreItems()
+	pending := c.extraListReply()
 	s.Pending(g.Name, keyspace.StreamID{}, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
 		delivered, times := resp.Int(p.Delivered), resp.Int(int64(p.Deliveries))
 		if total++; total <= count {
 			pending.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), delivered, times)
 		}
-		i, owned := place[string(p.Consumer)]
+		i, owned := index[string(p.Consumer)]
 		if !owned {
 			return true
 		}
 		if counts[i]++; counts[i] <= count {
-			of[i].addArray(streamIDBulk(p.ID), delivered, times)
+			byConsumer[i].addArray(streamIDBulk(p.ID), delivered, times)
 		}
 		return true
 	})
@@ -199,10 +199,10 @@ func (c *ReadCall) infoGroup(s *keyspace.StreamContent, g *keyspace.StreamGroup,
 			resp.BulkString("seen-time"), resp.Int(m.Seen),
 			resp.BulkString("active-time"), resp.Int(active),
 			resp.BulkString("pel-count"), resp.Int(counts[i]),
-			resp.BulkString("pending"), of[i].array())
+			resp.BulkString("pending"), byConsumer[i].array())
 	}
 	if !c.inScript { // a script counts its replies itself
-		c.View.ListsPending(listed)
+		c.View.ChargePending(listed)
 	}
 	return resp.Map(
 		resp.BulkString("name"), resp.Bulk(g.Name),

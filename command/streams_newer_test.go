@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestClaimsOfIdleEntries: idle entries are claimed in the order of their delivery, released ones first. New entries come behind them.
+// TestClaimsOfIdleEntries: idle entries are claimed in the order of their delivery, released ones first. New entries come after them.
 func TestClaimsOfIdleEntries(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	for i := range 6 {
 		s.do(fmt.Sprint("XADD s ", i+1, " a ", i+1))
 	}
@@ -35,7 +35,7 @@ func TestClaimsOfIdleEntries(t *testing.T) {
 
 // TestEntriesAreAddedOnce: a producer's id is forgotten after some time, or when there are more ids than the stream remembers.
 func TestEntriesAreAddedOnce(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	add := func(producer string, id int) string {
 		return s.do(fmt.Sprintf("XADD s IDMP %s %d * a b", producer, id))
 	}
@@ -86,7 +86,7 @@ func (m *refsModel) referred(id int) bool {
 
 // TestTrimmingAgainstModel: trimming with ACKED and DELREF does the same as a plain model, whatever the groups have read and acknowledged.
 func TestTrimmingAgainstModel(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	r := rand.New(rand.NewPCG(3, 3))
 	m := refsModel{read: map[string]int{"g": 0, "h": 0}, pending: map[string]map[int]bool{"g": {}, "h": {}}}
 	s.do("XGROUP CREATE s g 0 MKSTREAM")

@@ -61,7 +61,7 @@ func xPending(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, noKeyOrGroup(c.At(1), c.At(2), "")
 	}
-	if c.View.Long(s.Size()) {
+	if c.View.DeferLongRead(s.MetaLen()) {
 		return resp.None, nil
 	}
 	if c.Len() == 3 {
@@ -72,17 +72,17 @@ func xPending(c *ReadCall) (resp.Value, error) {
 		consumer = c.At(at + 3)
 	}
 	now := c.View.Clock()
-	list := c.items(0)
+	list := c.newListReply(0)
 	if count > 0 {
 		s.Pending(c.At(2), from, to, func(p *keyspace.StreamPending) bool {
-			passed := max(now-p.Delivered, 0)
-			fits := passed >= idle
+			idleTime := max(now-p.Delivered, 0)
+			fits := idleTime >= idle
 			if p.Released() {
-				passed = -1
+				idleTime = -1
 			}
 			if (consumer == nil || string(p.Consumer) == string(consumer)) && fits {
-				c.View.Replies(5)
-				list.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), resp.Int(passed), resp.Int(int64(p.Deliveries)))
+				c.View.ChargeReplies(5)
+				list.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), resp.Int(idleTime), resp.Int(int64(p.Deliveries)))
 			}
 			return int64(list.n) < count
 		})
@@ -98,52 +98,52 @@ func pendingSummary(s *keyspace.StreamContent, group []byte) resp.Value {
 	}
 	var list []resp.Value
 	for _, m := range s.Consumers(group) {
-		if n := sum.Of[string(m.Name)]; n > 0 {
+		if n := sum.ByConsumer[string(m.Name)]; n > 0 {
 			list = append(list, resp.Array(resp.Bulk(m.Name), resp.BulkString(fmt.Sprint(n))))
 		}
 	}
 	return resp.Array(resp.Int(int64(sum.Count)), streamIDBulk(sum.First), streamIDBulk(sum.Last), resp.Array(list...))
 }
 
-// claiming says how XCLAIM and XAUTOCLAIM change a pending entry.
-type claiming struct {
-	minIdle   int64
-	delivered int64 // becomes the time of delivery
-	retry     int64 // becomes the number of deliveries; -1 adds one
-	force     bool  // claim the entry even if it is not pending
-	justID    bool  // reply with ids only, and do not count a delivery
+// claimOptions says how XCLAIM and XAUTOCLAIM change a pending entry.
+type claimOptions struct {
+	minIdle      int64
+	deliveryTime int64 // the new delivery time
+	retryCount   int64 // the new delivery count; -1 increments it
+	force        bool  // claim the entry even if it is not pending
+	justID       bool  // reply with ids only, and do not count a delivery
 }
 
-// claimed is the result of claiming one entry.
-type claimed uint8
+// claimResult is the result of claiming one entry.
+type claimResult uint8
 
 const (
-	claimKept    claimed = iota + 1 // the entry stays as it is
-	claimGone                       // the stream no longer has the entry, so it was removed from the pending ones
-	claimChanged                    // the entry belongs to the consumer now
+	claimUnchanged claimResult = iota + 1 // the entry stays as it is
+	claimDeleted                          // the entry is no longer in the stream, so it was removed from the pending list
+	claimChanged                          // the entry belongs to the consumer now
 )
 
 // claim gives a pending entry to a consumer. The caller has to make sure that the consumer exists afterwards.
-func (o *claiming) claim(c *WriteCall, s *keyspace.StreamContent, e *keyspace.PendingEditor, id keyspace.StreamID, consumer []byte) claimed {
+func (o *claimOptions) claim(c *WriteCall, s *keyspace.StreamContent, e *keyspace.PendingEditor, id keyspace.StreamID, consumer []byte) claimResult {
 	p := e.Find(id)
 	if !s.Has(id) {
 		if p != nil {
 			e.Remove(id)
-			return claimGone
+			return claimDeleted
 		}
-		return claimKept
+		return claimUnchanged
 	}
-	q := keyspace.StreamPending{ID: id, Consumer: consumer, Delivered: o.delivered, Deliveries: 1}
+	q := keyspace.StreamPending{ID: id, Consumer: consumer, Delivered: o.deliveryTime, Deliveries: 1}
 	switch {
 	case p == nil && !o.force, p != nil && o.minIdle > 0 && c.Tx.Now()-p.Delivered < o.minIdle:
-		return claimKept
+		return claimUnchanged
 	case p != nil:
 		q.Deliveries = p.Deliveries
 	}
-	if o.retry >= 0 {
-		q.Deliveries = uint64(o.retry)
+	if o.retryCount >= 0 {
+		q.Deliveries = uint64(o.retryCount)
 	} else if !o.justID {
-		q.Deliveries = c.delivered(q.Deliveries)
+		q.Deliveries = c.incrDeliveries(q.Deliveries)
 	}
 	e.Put(q)
 	return claimChanged
@@ -158,7 +158,7 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	o := claiming{retry: -1, delivered: c.Tx.Now()}
+	o := claimOptions{retryCount: -1, deliveryTime: c.Tx.Now()}
 	var ok bool
 	if o.minIdle, ok = parseInt(c.At(4)); !ok {
 		return resp.None, Error("ERR Invalid min-idle-time argument for XCLAIM")
@@ -180,10 +180,10 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 		g.Last = last
 		s.PutGroup(&g)
 	}
-	now, e := s.Content(), s.EditPending(g.Name)
+	content, e := s.Content(), s.EditPending(g.Name)
 	got := ids[:0]
 	for _, id := range ids {
-		if o.claim(c, &now, e, id, c.At(3)) == claimChanged {
+		if o.claim(c, &content, e, id, c.At(3)) == claimChanged {
 			got = append(got, id)
 		}
 	}
@@ -195,8 +195,8 @@ func xClaim(c *WriteCall) (resp.Value, error) {
 func (c *WriteCall) claimFrom(s keyspace.Stream) (g keyspace.StreamGroup, err error) {
 	ok := false
 	if s.Exists() {
-		now := s.Content()
-		g, ok = now.Group(c.At(2))
+		content := s.Content()
+		g, ok = content.Group(c.At(2))
 	}
 	if !ok {
 		return g, noKeyOrGroup(c.At(1), c.At(2), "")
@@ -205,7 +205,7 @@ func (c *WriteCall) claimFrom(s keyspace.Stream) (g keyspace.StreamGroup, err er
 	return g, nil
 }
 
-func (c *WriteCall) claimOptions(at int, o *claiming) (last keyspace.StreamID, err error) {
+func (c *WriteCall) claimOptions(at int, o *claimOptions) (last keyspace.StreamID, err error) {
 	for ; at < c.Len(); at++ {
 		more := at+1 < c.Len()
 		number := func(name string) (int64, error) {
@@ -222,13 +222,13 @@ func (c *WriteCall) claimOptions(at int, o *claiming) (last keyspace.StreamID, e
 		case c.Is(at, "JUSTID"):
 			o.justID = true
 		case more && c.Is(at, "IDLE"):
-			if o.delivered, err = number("IDLE"); err == nil {
-				o.delivered = c.Tx.Now() - o.delivered
+			if o.deliveryTime, err = number("IDLE"); err == nil {
+				o.deliveryTime = c.Tx.Now() - o.deliveryTime
 			}
 		case more && c.Is(at, "TIME"):
-			o.delivered, err = number("TIME")
+			o.deliveryTime, err = number("TIME")
 		case more && c.Is(at, "RETRYCOUNT"):
-			o.retry, err = number("RETRYCOUNT")
+			o.retryCount, err = number("RETRYCOUNT")
 		case more && c.Is(at, "LASTID"):
 			at++
 			last, err = streamID(c.At(at), 0)
@@ -239,41 +239,41 @@ func (c *WriteCall) claimOptions(at int, o *claiming) (last keyspace.StreamID, e
 			return last, err
 		}
 	}
-	if o.delivered < 0 || o.delivered > c.Tx.Now() {
-		o.delivered = c.Tx.Now()
+	if o.deliveryTime < 0 || o.deliveryTime > c.Tx.Now() {
+		o.deliveryTime = c.Tx.Now()
 	}
 	return last, nil
 }
 
-// claimReply returns the claimed entries for the reply, and notes that the consumer was active.
+// claimReply returns the claimed entries for the reply, and records that the consumer was active.
 func (c *WriteCall) claimReply(s *keyspace.Stream, group []byte, got []keyspace.StreamID, justID bool) resp.Value {
-	now := s.Content()
-	if _, had := now.Consumer(group, c.At(3)); had || len(got) > 0 {
-		c.see(s, c.At(1), group, c.At(3), len(got) > 0)
+	content := s.Content()
+	if _, had := content.Consumer(group, c.At(3)); had || len(got) > 0 {
+		c.touchConsumer(s, c.At(1), group, c.At(3), len(got) > 0)
 	}
 	var reply resp.Reply
 	reply.Reset(c.Proto)
 	reply.Array(len(got))
 	var entry keyspace.StreamEntry
-	now = s.Content()
+	content = s.Content()
 	for _, id := range got {
 		if justID {
 			putID(&reply, id)
-		} else if c.Unheard {
-			now.One(id, nil)
-		} else if now.One(id, &entry) {
+		} else if c.DiscardReply {
+			content.ReadEntry(id, nil)
+		} else if content.ReadEntry(id, &entry) {
 			putEntry(&reply, &entry)
 		}
 	}
 	return reply.Value()
 }
 
-// autoClaimLooks is how many pending entries XAUTOCLAIM looks at for each one that it may claim.
-const autoClaimLooks = 10
+// autoClaimScanFactor is how many pending entries XAUTOCLAIM looks at for each one that it may claim.
+const autoClaimScanFactor = 10
 
 func xAutoClaim(c *WriteCall) (resp.Value, error) {
-	s, wrong := c.readStream(c.At(1)) // before the options, since this counts as a read even if they are invalid
-	o := claiming{retry: -1, delivered: c.Tx.Now()}
+	s, lookupErr := c.readStream(c.At(1)) // before the options, since this counts as a read even if they are invalid
+	o := claimOptions{retryCount: -1, deliveryTime: c.Tx.Now()}
 	var ok bool
 	if o.minIdle, ok = parseInt(c.At(4)); !ok {
 		return resp.None, Error("ERR Invalid min-idle-time argument for XAUTOCLAIM")
@@ -296,24 +296,24 @@ func xAutoClaim(c *WriteCall) (resp.Value, error) {
 			return resp.None, errSyntax
 		}
 	}
-	if wrong != nil {
-		return resp.None, wrong
+	if lookupErr != nil {
+		return resp.None, lookupErr
 	}
 	g, err := c.claimFrom(s)
 	if err != nil {
 		return resp.None, err
 	}
-	now := s.Content()
-	looks := count * autoClaimLooks
+	content := s.Content()
+	attempts := count * autoClaimScanFactor
 	var ids, gone []keyspace.StreamID
 	next := keyspace.StreamID{}
-	now.Pending(g.Name, from, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
-		if looks == 0 || count == 0 {
+	content.Pending(g.Name, from, keyspace.StreamIDMax(), func(p *keyspace.StreamPending) bool {
+		if attempts == 0 || count == 0 {
 			next = p.ID
 			return false
 		}
-		looks--
-		if !now.Has(p.ID) || o.minIdle <= 0 || c.Tx.Now()-p.Delivered >= o.minIdle {
+		attempts--
+		if !content.Has(p.ID) || o.minIdle <= 0 || c.Tx.Now()-p.Delivered >= o.minIdle {
 			ids = append(ids, p.ID)
 			count--
 		}
@@ -321,10 +321,10 @@ func xAutoClaim(c *WriteCall) (resp.Value, error) {
 	})
 	e, got := s.EditPending(g.Name), ids[:0]
 	for _, id := range ids {
-		switch o.claim(c, &now, e, id, c.At(3)) {
+		switch o.claim(c, &content, e, id, c.At(3)) {
 		case claimChanged:
 			got = append(got, id)
-		case claimGone:
+		case claimDeleted:
 			gone = append(gone, id)
 		}
 	}

@@ -40,7 +40,7 @@ func streamReads() []Spec {
 	}
 }
 
-// streamKeys declares the first half of the arguments behind STREAMS as keys. The other half are ids.
+// streamKeys declares the first half of the arguments after STREAMS as keys. The other half are IDs.
 func streamKeys(from int) Keys {
 	return KeysBy(func(argv [][]byte) (list []int) {
 		a := args(argv)
@@ -53,7 +53,7 @@ func streamKeys(from int) Keys {
 			}
 		}
 		return list
-	}).With(KeySpec{Access: "RO access", Keyword: "STREAMS", From: from, Last: -1, Step: 1, Limit: 2})
+	}).WithSpecs(KeySpec{Access: "RO access", Keyword: "STREAMS", From: from, Last: -1, Step: 1, Limit: 2})
 }
 
 func xLen(c *ReadCall) (resp.Value, error) {
@@ -64,15 +64,15 @@ func xLen(c *ReadCall) (resp.Value, error) {
 	return resp.Int(int64(s.Len())), nil
 }
 
-// interval reads two arguments as the ends of a range of ids. An end with an open bracket in front is not part of the range.
+// interval parses two arguments as the ends of a range of IDs. An end with the prefix "(" is excluded from the range.
 func (a args) interval(start, end int) (from, to keyspace.StreamID, err error) {
 	if from, err = a.intervalEnd(start, 0, errStart, keyspace.StreamID.Next); err == nil {
-		to, err = a.intervalEnd(end, math.MaxUint64, errEnd, keyspace.StreamID.Before)
+		to, err = a.intervalEnd(end, math.MaxUint64, errEnd, keyspace.StreamID.Prev)
 	}
 	return from, to, err
 }
 
-func (a args) intervalEnd(i int, seq uint64, outside Error, beside func(keyspace.StreamID) (keyspace.StreamID, bool)) (keyspace.StreamID, error) {
+func (a args) intervalEnd(i int, seq uint64, errOutOfRange Error, adjacent func(keyspace.StreamID) (keyspace.StreamID, bool)) (keyspace.StreamID, error) {
 	b := a[i]
 	if len(b) < 2 || b[0] != '(' {
 		return streamBound(b, seq)
@@ -81,14 +81,14 @@ func (a args) intervalEnd(i int, seq uint64, outside Error, beside func(keyspace
 	if err != nil {
 		return id, err
 	}
-	id, ok := beside(id)
+	id, ok := adjacent(id)
 	if !ok {
-		return id, outside
+		return id, errOutOfRange
 	}
 	return id, nil
 }
 
-func xRange(c *ReadCall, start, end int, down bool) (resp.Value, error) {
+func xRange(c *ReadCall, start, end int, reverse bool) (resp.Value, error) {
 	from, to, err := c.interval(start, end)
 	if err != nil {
 		return resp.None, err
@@ -109,13 +109,13 @@ func xRange(c *ReadCall, start, end int, down bool) (resp.Value, error) {
 	case count <= 0:
 		return resp.NullArray(), nil
 	}
-	n := int(min(int64(s.Between(from, to)), count))
-	if c.View.Long(n) {
+	n := int(min(int64(s.CountBetween(from, to)), count))
+	if c.View.DeferLongRead(n) {
 		return resp.None, nil
 	}
-	reply := c.long()
+	reply := c.startReply()
 	reply.Array(n)
-	s.Range(from, to, n, down, func(e *keyspace.StreamEntry) { putEntry(reply, e) })
+	s.Range(from, to, n, reverse, func(e *keyspace.StreamEntry) { putEntry(reply, e) })
 	return reply.Value(), nil
 }
 
@@ -134,25 +134,25 @@ func putEntryParts(reply *resp.Reply, e *keyspace.StreamEntry) {
 }
 
 func putID(reply *resp.Reply, id keyspace.StreamID) {
-	var room [2 * 21]byte
-	reply.Bulk(id.Append(room[:0]))
+	var buf [2 * 21]byte
+	reply.Bulk(id.Append(buf[:0]))
 }
 
-// streamReading has the arguments of XREAD and XREADGROUP.
-type streamReading struct {
+// readArgs has the arguments of XREAD and XREADGROUP.
+type readArgs struct {
 	count           int
 	blocks          bool
-	block           int64 // how long to wait, in milliseconds; 0 is for ever
+	blockMillis     int64 // 0 means forever
 	blockAt         int   // position of that number in the arguments
 	group, consumer []byte
 	noAck           bool
-	claims          bool  // also take entries that other consumers have not acknowledged
-	claim           int64 // for this many milliseconds
+	claims          bool  // also claim entries that other consumers have not acknowledged
+	claimMinIdle    int64 // the minimum idle time of those entries, in milliseconds
 	keys, ids       [][]byte
 }
 
-// streamReading reads the arguments of XREAD, or of XREADGROUP if grouped.
-func (a args) streamReading(grouped bool) (r streamReading, err error) {
+// readArgs reads the arguments of XREAD, or of XREADGROUP if grouped.
+func (a args) readArgs(grouped bool) (r readArgs, err error) {
 	r.count = countAll
 	for i := 1; i < len(a); i++ {
 		more := len(a) - 1 - i
@@ -160,7 +160,7 @@ func (a args) streamReading(grouped bool) (r streamReading, err error) {
 		case a.Is(i, "BLOCK") && more > 0:
 			i++
 			r.blocks, r.blockAt = true, i
-			if r.block, err = a.blockMillis(i); err != nil {
+			if r.blockMillis, err = a.blockMillis(i); err != nil {
 				return r, err
 			}
 		case a.Is(i, "COUNT") && more > 0:
@@ -191,7 +191,7 @@ func (a args) streamReading(grouped bool) (r streamReading, err error) {
 		case grouped && a.Is(i, "CLAIM") && more > 0:
 			i++
 			r.claims = true
-			if r.claim, err = a.claimMillis(i); err != nil {
+			if r.claimMinIdle, err = a.claimMillis(i); err != nil {
 				return r, err
 			}
 		case a.Is(i, "NOACK"):
@@ -217,8 +217,8 @@ func (a args) blockMillis(i int) (int64, error) {
 	return ms, nil
 }
 
-// streamPart has the entries that XREAD returns of one stream.
-type streamPart struct {
+// streamRead has the entries that XREAD returns of one stream.
+type streamRead struct {
 	key   []byte
 	s     keyspace.StreamContent
 	from  keyspace.StreamID
@@ -226,16 +226,16 @@ type streamPart struct {
 }
 
 func xRead(c *ReadCall) (resp.Value, error) {
-	r, err := c.streamReading(false)
+	r, err := c.readArgs(false)
 	if err != nil {
 		return resp.None, err
 	}
-	var parts []streamPart
+	var parts []streamRead
 	total := 0
 	for i, key := range r.keys {
-		p := streamPart{key: key}
+		p := streamRead{key: key}
 		var ok bool
-		if p.s, ok, err = c.View.Stream(key); err != nil && !c.Woken {
+		if p.s, ok, err = c.View.Stream(key); err != nil && !c.WasBlocked {
 			return resp.None, err
 		}
 		after, err := readAfter(&p.s, ok, r.ids[i])
@@ -248,7 +248,7 @@ func xRead(c *ReadCall) (resp.Value, error) {
 		if p.from, ok = after.Next(); !ok {
 			continue
 		}
-		if p.count = min(p.s.Between(p.from, keyspace.StreamIDMax()), r.count); p.count > 0 {
+		if p.count = min(p.s.CountBetween(p.from, keyspace.StreamIDMax()), r.count); p.count > 0 {
 			total += p.count
 			parts = append(parts, p)
 		}
@@ -256,10 +256,10 @@ func xRead(c *ReadCall) (resp.Value, error) {
 	for _, key := range r.keys {
 		c.View.Lookup(key) // counted a second time for INFO and keymiss events, as in Redis
 	}
-	if len(parts) == 0 || c.View.Long(total) {
+	if len(parts) == 0 || c.View.DeferLongRead(total) {
 		return resp.NullArray(), nil
 	}
-	reply := c.long()
+	reply := c.startReply()
 	putStreams(reply, c.Proto, len(parts), func(i int) []byte { return parts[i].key }, func(i int) {
 		p := &parts[i]
 		reply.Array(p.count)
@@ -296,7 +296,7 @@ func readAfter(s *keyspace.StreamContent, ok bool, arg []byte) (keyspace.StreamI
 		if !ok || s.Len() == 0 {
 			return readAfter(s, ok, []byte("$"))
 		}
-		after, _ := s.NewestID().Before()
+		after, _ := s.NewestID().Prev()
 		return after, nil
 	case ">":
 		return keyspace.StreamID{}, errNewIDs
@@ -304,9 +304,9 @@ func readAfter(s *keyspace.StreamContent, ok bool, arg []byte) (keyspace.StreamI
 	return streamID(arg, 0)
 }
 
-// Resolved returns the arguments of an XREAD that waits, with the present last ids in place of "$" and "+".
-func (c *ReadCall) Resolved() [][]byte {
-	r, err := c.streamReading(false)
+// ResolvedArgs returns the arguments of a blocking XREAD, with "$" and "+" replaced by the current last IDs.
+func (c *ReadCall) ResolvedArgs() [][]byte {
+	r, err := c.readArgs(false)
 	if err != nil {
 		return c.args
 	}

@@ -26,8 +26,8 @@ func TestSemanticsOfRedis8(t *testing.T) {
 		{"XGROUP SETID s g 0 ENTRIESREAD 7; XINFO GROUPS s", "lag 4]]", "lag -3]]"},
 	} {
 		for version, want := range map[keyspace.Semantics]string{keyspace.SemanticsOfRedis8 - 1: c.before, keyspace.SemanticsOfRedis8: c.since} {
-			s := newStage(t)
-			s.space.PutInForce(version)
+			s := newFixture(t)
+			s.space.SetSemantics(version)
 			s.multi("XADD s 1 a b", "XADD s 2 a b", "XADD s 3 a b", "XADD s 4 a b", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c COUNT 3 STREAMS s >")
 			replies := s.multi(strings.Split(c.lines, "; ")...)
 			if got := replies[len(replies)-1]; got != want && !strings.HasSuffix(got, " "+want) {
@@ -37,13 +37,13 @@ func TestSemanticsOfRedis8(t *testing.T) {
 	}
 }
 
-// TestContentIDs: IDMPAUTO tells entries apart whose bytes are the same in a row. A duplicate is found across an upgrade.
+// TestContentIDs: IDMPAUTO distinguishes entries whose fields and values concatenate to the same bytes. A duplicate is detected across an upgrade.
 func TestContentIDs(t *testing.T) {
 	entries := []string{"ab c", "a bc", "c ab", "x c", "a b c d", "a d c b", "a b a b", "c d c d"}
 	for _, first := range []keyspace.Semantics{keyspace.SemanticsOfRedis8 - 1, keyspace.SemanticsOfRedis8} {
-		s := newStage(t)
+		s := newFixture(t)
 		for _, version := range []keyspace.Semantics{first, keyspace.SemanticsOfRedis8} {
-			s.space.PutInForce(version)
+			s.space.SetSemantics(version)
 			for i, pairs := range entries {
 				if got, want := s.do("XADD s IDMPAUTO p * "+pairs), fmt.Sprint(s.now, "-", i); got != want {
 					t.Errorf("version %d after %d: %s is the entry %s, want %s", version, first, pairs, got, want)
@@ -56,7 +56,7 @@ func TestContentIDs(t *testing.T) {
 // TestTrimmingBySize: a stream that is trimmed with ~ keeps at most one node of Redis too many.
 func TestTrimmingBySize(t *testing.T) {
 	for size, node := range map[int]int{1: 100, 100: 36, 1000: 4, 5000: 1} {
-		s, longest := newStage(t), 0
+		s, longest := newFixture(t), 0
 		for i := range 250 {
 			var n int
 			fmt.Sscan(s.multi("XADD s MAXLEN ~ 10 * f "+strings.Repeat("v", size), "XLEN s")[1], &n)
@@ -83,9 +83,9 @@ func TestRestoreOfRedis88(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, payload := range [][]byte{dump, rdb.AppendPlainDump(nil, v)} { // the second has the format of 8.6
-		s := newStage(t)
+		s := newFixture(t)
 		for i, want := range []string{"Bad data format", "OK"} {
-			s.space.PutInForce(keyspace.SemanticsOfRedis8 - 1 + keyspace.Semantics(i))
+			s.space.SetSemantics(keyspace.SemanticsOfRedis8 - 1 + keyspace.Semantics(i))
 			if got := s.do("RESTORE s 0 hex:" + hex.EncodeToString(payload)); !strings.HasSuffix(got, want) {
 				t.Fatalf("RESTORE = %s, want %s", got, want)
 			}
@@ -111,7 +111,7 @@ func TestStreamsAtTheirLimits(t *testing.T) {
 		"XNACK s g FATAL IDS 1 1 FORCE; XCLAIM s g c 0 1; XPENDING s g - + 1": "[[1-0 c 0 9223372036854775807]]",
 		"XNACK s g SILENT IDS 1 1 FORCE; XPENDING s g - + 1":                  "[[1-0  -1 0]]",
 	} {
-		replies := newStage(t).multi(strings.Split("XADD s 1 a b; XADD s 2 a b; XGROUP CREATE s g 0; "+lines, "; ")...)
+		replies := newFixture(t).multi(strings.Split("XADD s 1 a b; XADD s 2 a b; XGROUP CREATE s g 0; "+lines, "; ")...)
 		if got := replies[len(replies)-1]; got != want {
 			t.Errorf("%s = %s, want %s", lines, got, want)
 		}

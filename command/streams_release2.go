@@ -24,15 +24,15 @@ func (c *WriteCall) checkAsRelease2(check func(args) error) error {
 	return check(c.args)
 }
 
-// textAsRelease2 returns an error of the options of XADD or XREADGROUP with the text that it has in the version in force.
+// textAsRelease2 converts an option error of XADD or XREADGROUP to the text that it has in the current semantics version.
 func (c *WriteCall) textAsRelease2(err error) error {
 	if c.Tx.Since(keyspace.SemanticsOfRedis8) {
 		return err
 	}
 	switch err {
-	case errProducer, errAutoProducer, errSent:
+	case errProducer, errAutoProducer, errIdempotentID:
 		return errRelease2Producer
-	case errClaimNegate:
+	case errClaimNegative:
 		return errRelease2Claim
 	}
 	return err

@@ -18,10 +18,10 @@ func Strings() []Spec {
 	return []Spec{
 		{Name: "SET", Syntax: "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest | IFREV revision] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL | LEASE id]",
 			Summary: "Set the string value of a key", Since: "1.0.0", Group: "string", Complexity: "O(1)",
-			Arity: AtLeast(3), Keys: KeyAt(1).As("RW access update variable_flags").Noted("RW and ACCESS due to the optional `GET` argument").Varies(setAccess), Flags: DenyOOM, ACL: acl.String, Leases: leaseOfSet, Write: set, Idle: setNothing},
+			Arity: AtLeast(3), Keys: KeyAt(1).As("RW access update variable_flags").WithNotes("RW and ACCESS due to the optional `GET` argument").WithAccessFunc(setAccess), Flags: DenyOOM, ACL: acl.String, Leases: leaseOfSet, Write: set, NoOp: setNoOp},
 		{Name: "SETNX", Syntax: "key value",
 			Summary: "Set the value of a key, only if the key does not exist", Since: "1.0.0", Group: "string", Complexity: "O(1)",
-			Arity: Exactly(3), Keys: KeyAt(1).As("OW insert"), Flags: DenyOOM | Fast, ACL: acl.String, Write: setNX, Idle: setNothingNX},
+			Arity: Exactly(3), Keys: KeyAt(1).As("OW insert"), Flags: DenyOOM | Fast, ACL: acl.String, Write: setNX, NoOp: setNXNoOp},
 		{Name: "SETEX", Syntax: "key seconds value",
 			Summary: "Set the value and expiration of a key", Since: "2.0.0", Group: "string", Complexity: "O(1)",
 			Arity: Exactly(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM, ACL: acl.String, Write: setEX},
@@ -39,8 +39,8 @@ func Strings() []Spec {
 			Arity: Exactly(2), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACL: acl.String, Write: getDel},
 		{Name: "GETEX", Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
 			Summary: "Get the value of a key and optionally set its expiration", Since: "6.2.0", Group: "string", Complexity: "O(1)",
-			Arity: AtLeast(2), Keys: KeyAt(1).As("RW access update").Noted("RW and UPDATE because it changes the TTL"), Flags: Fast, ACL: acl.String,
-			Read: get, Write: getEX, Stores: func(argv [][]byte) bool { return len(argv) > 2 }},
+			Arity: AtLeast(2), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"), Flags: Fast, ACL: acl.String,
+			Read: get, Write: getEX, WritesIf: func(argv [][]byte) bool { return len(argv) > 2 }},
 		{Name: "GETRANGE", Syntax: "key start end",
 			Summary: "Get a substring of the string stored at a key", Since: "2.4.0", Group: "string", Complexity: getRangeCost,
 			Arity: Exactly(4), Keys: KeyAt(1), ACL: acl.String, Read: getRange},
@@ -102,14 +102,14 @@ func setNX(c *WriteCall) (resp.Value, error) {
 }
 
 func setEX(c *WriteCall) (resp.Value, error) {
-	return setFor(c, expiry{unit: seconds, at: 2, name: "setex"})
+	return setWithExpiry(c, expiry{unit: seconds, at: 2, name: "setex"})
 }
 
 func pSetEX(c *WriteCall) (resp.Value, error) {
-	return setFor(c, expiry{unit: milliseconds, at: 2, name: "psetex"})
+	return setWithExpiry(c, expiry{unit: milliseconds, at: 2, name: "psetex"})
 }
 
-func setFor(c *WriteCall, e expiry) (resp.Value, error) {
+func setWithExpiry(c *WriteCall, e expiry) (resp.Value, error) {
 	deadline, err := e.deadline(c)
 	if err != nil {
 		return resp.None, err
@@ -130,27 +130,27 @@ func get(c *ReadCall) (resp.Value, error) {
 	return bulkOrNull(value, ok), err
 }
 
-// oldString returns the present string at key as a reply, in front of a write.
+// oldString returns the current string at key as a reply. It is called before a write.
 func (c *WriteCall) oldString(key []byte) (resp.Value, error) {
 	value, ok, err := c.Tx.ReadString(key)
 	if !ok {
 		return resp.Null(), err
 	}
-	c.Tx.Copies(len(value))
-	return c.keptString(key, value), nil
+	c.Tx.ChargeCopy(len(value))
+	return c.stringReply(key, value), nil
 }
 
-// keptString returns a reply with the present value of a key, which a write that follows may free.
-func (c *WriteCall) keptString(key, value []byte) resp.Value {
-	if c.repliesLater(key, value) {
+// stringReply returns a reply with the current value of a key. The reply stays valid if a later write frees the value.
+func (c *WriteCall) stringReply(key, value []byte) resp.Value {
+	if c.defersReply(key, value) {
 		return resp.Raw(nil)
 	}
 	return resp.Bulk(bytes.Clone(value))
 }
 
-// repliesLater reports whether the reply with the present value of a key is left empty, since it is made later or not at all.
-func (c *WriteCall) repliesLater(key, value []byte) bool {
-	return c.Unheard || c.Later != nil && c.Later.KeepString(key, len(value))
+// defersReply reports whether the reply with the current value of a key is left empty, because it is built later or not needed.
+func (c *WriteCall) defersReply(key, value []byte) bool {
+	return c.DiscardReply || c.Deferrer != nil && c.Deferrer.DeferString(key, len(value))
 }
 
 func getSet(c *WriteCall) (resp.Value, error) {
@@ -228,7 +228,7 @@ func decrBy(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if delta == -delta && delta != 0 { // the least integer cannot be negated
+	if delta == -delta && delta != 0 { // the minimum integer cannot be negated
 		return resp.None, errDecrement
 	}
 	return addInt(c, -delta)

@@ -66,7 +66,7 @@ func (m *bench) once() {
 	m.buf = reply.Append(m.buf[:0], resp.RESP2)
 }
 
-// lines are the commands measured; the first ones must not allocate.
+// hotLines returns the commands that are measured; the first ones must not allocate.
 func hotLines() []string {
 	return []string{
 		"GET word:00000000001", "SET word:00000000001 " + strings.Repeat("w", 64), "INCR key:000000000001",

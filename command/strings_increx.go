@@ -20,60 +20,60 @@ const (
 	errAddedInfinite  Error = "ERR applied increment would be Infinity"
 )
 
-// incrExCall has the options of INCREX. Whether its bounds are integers depends on the increment, so they are read after all options.
-type incrExCall struct {
-	by, least, most int // indexes of the numbers; 0 if not given
-	whole           int64
-	fraction        *big.Float // the increment of BYFLOAT, else nil
-	saturate        bool
-	onlyNew         bool // ENX
-	life            life
-	expiry          expiry
+// incrExOptions has the options of INCREX. Whether its bounds are integers depends on the increment, so they are read after all options.
+type incrExOptions struct {
+	incrementAt, lowerAt, upperAt int // indexes of the numbers; 0 if not given
+	intIncrement                  int64
+	floatIncrement                *big.Float // the increment of BYFLOAT, else nil
+	saturate                      bool
+	onlyIfNoTTL                   bool // ENX
+	ttlMode                       ttlMode
+	expiry                        expiry
 }
 
-// incrEx reads the options from argument 2 on. No option may come twice, which SET allows.
-func (a args) incrEx() (o incrExCall, err error) {
-	o.expiry.name, o.whole = "increx", 1
+// incrEx parses the options starting at argument 2. Unlike in SET, no option may be repeated.
+func (a args) incrEx() (o incrExOptions, err error) {
+	o.expiry.name, o.intIncrement = "increx", 1
 	for i := 2; i < len(a); {
 		n := o.option(a, i)
 		if n == 0 {
 			return o, errSyntax
 		}
-		if o.by == i+1 {
+		if o.incrementAt == i+1 {
 			if err := o.readIncrement(a); err != nil {
 				return o, err
 			}
 		}
 		i += n
 	}
-	if o.onlyNew && o.life == lifePersist {
+	if o.onlyIfNoTTL && o.ttlMode == ttlPersist {
 		return o, errSyntax
 	}
 	return o, nil
 }
 
 // option reads the option at argument i and returns how many arguments it took; 0 is a syntax error.
-func (o *incrExCall) option(a args, i int) int {
+func (o *incrExOptions) option(a args, i int) int {
 	var number *int
 	var flag *bool
 	switch {
 	case a.Is(i, "BYINT"), a.Is(i, "BYFLOAT"):
-		number = &o.by
+		number = &o.incrementAt
 	case a.Is(i, "LBOUND"):
-		number = &o.least
+		number = &o.lowerAt
 	case a.Is(i, "UBOUND"):
-		number = &o.most
+		number = &o.upperAt
 	case a.Is(i, "SATURATE"):
 		flag = &o.saturate
 	case a.Is(i, "ENX"):
-		flag = &o.onlyNew
-	case o.life != 0:
+		flag = &o.onlyIfNoTTL
+	case o.ttlMode != 0:
 		return 0
 	case a.Is(i, "PERSIST"):
-		o.life = lifePersist
+		o.ttlMode = ttlPersist
 		return 1
 	case o.expiry.parse(a, i):
-		o.life = o.expiry.life()
+		o.ttlMode = o.expiry.mode()
 		return 2
 	default:
 		return 0
@@ -90,30 +90,30 @@ func (o *incrExCall) option(a args, i int) int {
 }
 
 // readIncrement is called as soon as the increment is found, since its errors come before those of later options.
-func (o *incrExCall) readIncrement(a args) (err error) {
+func (o *incrExOptions) readIncrement(a args) (err error) {
 	ok := false
-	if a.Is(o.by-1, "BYINT") {
-		if o.whole, ok = parseInt(a[o.by]); !ok {
+	if a.Is(o.incrementAt-1, "BYINT") {
+		if o.intIncrement, ok = parseInt(a[o.incrementAt]); !ok {
 			err = errIncrementInt
 		}
 		return err
 	}
-	switch o.fraction, ok = keyspace.ParseFloat(a[o.by]); {
+	switch o.floatIncrement, ok = keyspace.ParseFloat(a[o.incrementAt]); {
 	case !ok:
 		return errIncrementFloat
-	case o.fraction.IsInf():
+	case o.floatIncrement.IsInf():
 		return errByInfinity
 	}
 	return nil
 }
 
-func (o *incrExCall) intStep(a args) (keyspace.IntStep, error) {
-	s := keyspace.IntStep{By: o.whole, Least: math.MinInt64, Most: math.MaxInt64, Saturate: o.saturate}
+func (o *incrExOptions) intStep(a args) (keyspace.IntIncrement, error) {
+	s := keyspace.IntIncrement{By: o.intIncrement, Min: math.MinInt64, Max: math.MaxInt64, Saturate: o.saturate}
 	for _, n := range []struct {
 		name string
 		at   int
 		to   *int64
-	}{{"LBOUND", o.least, &s.Least}, {"UBOUND", o.most, &s.Most}} {
+	}{{"LBOUND", o.lowerAt, &s.Min}, {"UBOUND", o.upperAt, &s.Max}} {
 		if n.at == 0 {
 			continue
 		}
@@ -122,19 +122,19 @@ func (o *incrExCall) intStep(a args) (keyspace.IntStep, error) {
 			return s, Error("ERR " + n.name + " is not an integer or out of range")
 		}
 	}
-	if s.Least > s.Most {
+	if s.Min > s.Max {
 		return s, errBoundsOrder
 	}
 	return s, nil
 }
 
-func (o *incrExCall) floatStep(c *WriteCall) (keyspace.FloatStep, error) {
-	s := keyspace.FloatStep{By: o.fraction, Saturate: o.saturate}
+func (o *incrExOptions) floatStep(c *WriteCall) (keyspace.FloatIncrement, error) {
+	s := keyspace.FloatIncrement{By: o.floatIncrement, Saturate: o.saturate}
 	for _, n := range []struct {
 		name string
 		at   int
 		to   **big.Float
-	}{{"LBOUND", o.least, &s.Least}, {"UBOUND", o.most, &s.Most}} {
+	}{{"LBOUND", o.lowerAt, &s.Min}, {"UBOUND", o.upperAt, &s.Max}} {
 		if n.at == 0 {
 			continue
 		}
@@ -149,54 +149,54 @@ func (o *incrExCall) floatStep(c *WriteCall) (keyspace.FloatStep, error) {
 	return s, nil
 }
 
-// lifeOf returns what happens to the key's time to live.
-func (o *incrExCall) lifeOf(c *WriteCall) (l keyspace.Life, err error) {
-	if o.onlyNew && o.life == 0 {
+// ttlChange returns what happens to the key's time to live.
+func (o *incrExOptions) ttlChange(c *WriteCall) (l keyspace.TTLChange, err error) {
+	if o.onlyIfNoTTL && o.ttlMode == 0 {
 		return l, errNoExpiration
 	}
-	l.IfNone, l.Persist = o.onlyNew, o.life == lifePersist
+	l.IfNone, l.Persist = o.onlyIfNoTTL, o.ttlMode == ttlPersist
 	l.Deadline, err = o.expiry.deadline(c)
 	return l, err
 }
 
 func incrEx(c *WriteCall) (resp.Value, error) {
-	c.Tx.Numbers(c.From(2)...)
+	c.Tx.ChargeFloats(c.From(2)...)
 	o, err := c.incrEx()
 	if err != nil {
 		return resp.None, err
 	}
-	if o.fraction != nil {
+	if o.floatIncrement != nil {
 		return incrExFloat(c, o)
 	}
 	step, err := o.intStep(c.args)
 	if err != nil {
 		return resp.None, err
 	}
-	life, err := o.lifeOf(c)
+	change, err := o.ttlChange(c)
 	if err != nil {
 		return resp.None, err
 	}
-	n, added, err := c.Tx.IncrementWithin(c.At(1), step, life)
+	n, added, err := c.Tx.IncrementWithin(c.At(1), step, change)
 	return resp.Array(resp.Int(n), resp.Int(added)), err
 }
 
-func incrExFloat(c *WriteCall, o incrExCall) (resp.Value, error) {
+func incrExFloat(c *WriteCall, o incrExOptions) (resp.Value, error) {
 	step, err := o.floatStep(c)
 	if err != nil {
 		return resp.None, err
 	}
-	life, err := o.lifeOf(c)
+	change, err := o.ttlChange(c)
 	if err != nil {
 		return resp.None, err
 	}
-	sum, added, err := c.Tx.IncrementFloatWithin(c.At(1), step, life)
+	sum, added, err := c.Tx.IncrementFloatWithin(c.At(1), step, change)
 	return resp.Array(resp.DoubleText(sum), resp.DoubleText(added)), err
 }
 
-// incrExNothing answers INCREX if the integer would leave its bounds. Rate limiters repeat such calls while their limit is reached.
-func incrExNothing(c *ReadCall) (resp.Value, bool) {
+// incrExNoOp answers INCREX if the integer would leave its bounds. Rate limiters repeat such calls while their limit is reached.
+func incrExNoOp(c *ReadCall) (resp.Value, bool) {
 	o, err := c.incrEx()
-	if err != nil || o.fraction != nil || o.onlyNew && o.life == 0 || o.expiry.unit != 0 && !isSmall(c.At(o.expiry.at)) {
+	if err != nil || o.floatIncrement != nil || o.onlyIfNoTTL && o.ttlMode == 0 || o.expiry.unit != 0 && !isSmallTTL(c.At(o.expiry.at)) {
 		return resp.None, false
 	}
 	step, err := o.intStep(c.args)
@@ -207,6 +207,6 @@ func incrExNothing(c *ReadCall) (resp.Value, bool) {
 	if !ok {
 		return resp.None, false
 	}
-	_, _, changes, err := step.From(n)
+	_, _, changes, err := step.Apply(n)
 	return resp.Array(resp.Int(n), resp.Int(0)), !changes && err == nil
 }

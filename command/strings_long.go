@@ -5,33 +5,33 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// longRange is GETRANGE on the pool, with the reply for an absent key.
+// longRange is GETRANGE on the worker pool. absent is the reply for a missing key.
 func (c *ReadCall) longRange(start, end int64, absent resp.Value) (resp.Value, error) {
 	t, ok, err := c.View.Text(c.At(1))
 	if !ok {
 		return absent, err
 	}
 	from, to := keyspace.RangeOf(t.Len(), start, end)
-	reply := c.long()
-	c.View.UnlockedFor((to-from)/bytesOfItem, func() {
+	reply := c.startReply()
+	c.View.UnlockedFor((to-from)/bytesPerItem, func() {
 		reply.BulkFrom(to-from, func(dst []byte, at int) { t.Read(dst, from+at) })
 	})
 	return reply.Value(), nil
 }
 
-// bytesOfItem is how many bytes of a string take as long to copy as one item of a list.
-const bytesOfItem = 64
+// bytesPerItem is how many bytes of a string take as long to copy as one item of a list.
+const bytesPerItem = 64
 
-// longMGet is MGET on the pool.
+// longMGet is MGET on the worker pool.
 func (c *ReadCall) longMGet() resp.Value {
 	type found struct {
 		keyspace.Text
 		ok bool
 	}
 	var texts []found
-	c.View.InGroups(c.From(1), func(first bool, keys [][]byte) {
+	c.View.ForEachKeyBatch(c.From(1), func(first bool, keys [][]byte) {
 		if first {
-			c.long().Array(c.Len() - 1)
+			c.startReply().Array(c.Len() - 1)
 		}
 		texts = texts[:0]
 		for _, key := range keys {

@@ -23,7 +23,7 @@ func NewerStrings() []Spec {
 		{Name: "DELEX", Syntax: "key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]",
 			Summary: "Conditionally removes the specified key based on value or digest comparison.", Since: "8.4.0", Group: "string",
 			Complexity: "O(1) for IFEQ/IFNE, O(N) for IFDEQ/IFDNE where N is the length of the string value.",
-			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW delete variable_flags").Varies(delexAccess), Flags: Fast, ACL: acl.String, Write: delex},
+			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW delete variable_flags").WithAccessFunc(delexAccess), Flags: Fast, ACL: acl.String, Write: delex},
 		{Name: "DELIFEQ", Syntax: "key value",
 			Summary: "Delete key if value matches string.", Since: "9.0.0", Group: "string", Complexity: "O(1)",
 			Arity: Exactly(3), Keys: KeyAt(1).As("RM delete"), Flags: Fast, ACL: acl.String, Write: delIfEq},
@@ -33,11 +33,11 @@ func NewerStrings() []Spec {
 			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACL: acl.String, Read: digest},
 		{Name: "INCREX", Syntax: "key [BYFLOAT float | BYINT integer] [SATURATE] [LBOUND lowerbound] [UBOUND upperbound] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] [ENX]",
 			Summary: "Increments the numeric value of a key by a number and sets its expiration time. Uses 0 as initial value if the key doesn't exist.", Since: "8.8.0", Group: "string", Complexity: "O(1)",
-			Arity: AtLeast(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String, Write: incrEx, Idle: incrExNothing},
+			Arity: AtLeast(2), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.String, Write: incrEx, NoOp: incrExNoOp},
 		{Name: "MSETEX", Syntax: "numkeys key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
 			Summary: "Atomically sets multiple string keys with a shared expiration in a single operation. Supports flexible argument parsing where condition and expiration flags can appear in any order.",
 			Since:   "8.4.0", Group: "string", Complexity: "O(N) where N is the number of keys to set.",
-			Arity: AtLeast(4), Keys: KeysBy(pairsCounted).With(KeySpec{Index: 1, Counted: true, Step: 2, Access: "OW update"}), Flags: DenyOOM, ACL: acl.String,
+			Arity: AtLeast(4), Keys: KeysBy(mSetEXKeys).WithSpecs(KeySpec{Index: 1, Counted: true, Step: 2, Access: "OW update"}), Flags: DenyOOM, ACL: acl.String,
 			Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"}, Write: mSetEX},
 	}
 }
@@ -104,12 +104,12 @@ func digest(c *ReadCall) (resp.Value, error) {
 	if err != nil || !ok {
 		return resp.Null(), err
 	}
-	c.View.Read(s.Len())
+	c.View.ChargeRead(s.Len())
 	return resp.Bulk(s.Digest()), nil
 }
 
-// pairsCounted returns the positions of MSETEX's keys.
-func pairsCounted(argv [][]byte) []int {
+// mSetEXKeys returns the positions of MSETEX's keys.
+func mSetEXKeys(argv [][]byte) []int {
 	if len(argv) < 2 {
 		return nil
 	}
@@ -144,13 +144,13 @@ func mSetEX(c *WriteCall) (resp.Value, error) {
 	}
 	s := setCall{expiry: expiry{name: "msetex"}}
 	for i := 2 + 2*n; i < c.Len(); {
-		taken := s.shared(c, i)
+		taken := s.sharedOption(c, i)
 		if taken == 0 {
 			return resp.None, errSyntax
 		}
 		i += taken
 	}
-	if err := s.numbers(c); err != nil {
+	if err := s.parseNumbers(c); err != nil {
 		return resp.None, err
 	}
 	pairs := c.From(2)[:2*n]
@@ -159,7 +159,7 @@ func mSetEX(c *WriteCall) (resp.Value, error) {
 			return resp.Int(0), nil
 		}
 	}
-	s.If = keyspace.SetAlways // checked above for all pairs: the first write of a key that comes twice must not stop the second one
+	s.If = keyspace.SetAlways // checked above for all pairs: if a key is repeated, its first write must not prevent the second
 	for i := 0; i < len(pairs); i += 2 {
 		if _, err := c.Tx.SetString(pairs[i], pairs[i+1], s.SetOptions); err != nil {
 			return resp.None, err
@@ -168,7 +168,7 @@ func mSetEX(c *WriteCall) (resp.Value, error) {
 			c.Tx.Notify(keyspace.ClassGeneric, "expire", pairs[i])
 		}
 		c.Tx.Notify(keyspace.ClassString, "set", pairs[i])
-		if s.Deadline != 0 && c.Tx.Passed(s.Deadline) {
+		if s.Deadline != 0 && c.Tx.DeadlinePassed(s.Deadline) {
 			c.Tx.Notify(keyspace.ClassExpired, "expired", pairs[i])
 		}
 	}

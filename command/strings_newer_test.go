@@ -8,7 +8,7 @@ import (
 )
 
 // pushList makes key a list.
-func (s *stage) pushList(key string) {
+func (s *fixture) pushList(key string) {
 	b := s.store.Begin()
 	s.store.Lock()
 	tx := s.space.Begin(b, s.now, 0)
@@ -45,7 +45,7 @@ func TestNewerStringsOnAnotherType(t *testing.T) {
 		{"PFMERGE l m", wrong},
 		{"PFDEBUG ENCODING l", wrong},
 	} {
-		s := newStage(t)
+		s := newFixture(t)
 		s.pushList("l")
 		if got := s.do(c.line); got != c.want {
 			t.Errorf("%s = %s, want %s", c.line, got, c.want)
@@ -53,7 +53,7 @@ func TestNewerStringsOnAnotherType(t *testing.T) {
 	}
 }
 
-// TestNewerStringsChangeNothing: what finds nothing to do takes no revision.
+// TestNewerStringsChangeNothing: a command that has nothing to do gets no revision.
 func TestNewerStringsChangeNothing(t *testing.T) {
 	for _, line := range []string{
 		"SET word x IFEQ other", "SET word x IFNE abc", "SET none x IFEQ abc", "SET word x IFDEQ 123", "DELEX none", "DELEX word IFEQ x",
@@ -61,7 +61,7 @@ func TestNewerStringsChangeNothing(t *testing.T) {
 		"PFADD word x", "PFMERGE word", "PFADD hll a", "PFDEBUG DECODE hll",
 		"INCREX word", "INCREX none UBOUND 0 EX 9", "INCREX none BYFLOAT 1 UBOUND 0 PERSIST", "INCREX none EXAT 1",
 	} {
-		s := newStage(t)
+		s := newFixture(t)
 		s.do("SET word abc")
 		s.do("PFADD hll a")
 		before := s.store.Revision()

@@ -35,10 +35,10 @@ func (e *expiry) deadline(c *WriteCall) (int64, error) {
 	}
 	n *= e.unit
 	if !e.absolute {
-		if n > math.MaxInt64-c.Tx.Counted() {
+		if n > math.MaxInt64-c.Tx.TTLBase() {
 			return 0, errExpireTime(e.name)
 		}
-		n += c.Tx.Counted()
+		n += c.Tx.TTLBase()
 	}
 	return n, nil
 }
@@ -61,34 +61,33 @@ func (e *expiry) parse(a args, i int) bool {
 	return e.at < len(a)
 }
 
-// life is what a SET or GETEX does with the key's time to live. Only one kind may be given. It may come twice, and then the last one
-// counts.
-type life uint8
+// ttlMode is what SET or GETEX does with the key's time to live. Only one mode may be given. It may be repeated, and then the last occurrence counts.
+type ttlMode uint8
 
 const (
-	lifeEX life = iota + 1
-	lifePX
-	lifeEXAT
-	lifePXAT
-	lifeKeep
-	lifePersist
-	lifeLease
+	ttlEX ttlMode = iota + 1
+	ttlPX
+	ttlEXAT
+	ttlPXAT
+	ttlKeep
+	ttlPersist
+	ttlLease
 )
 
-func (e *expiry) life() life {
+func (e *expiry) mode() ttlMode {
 	switch {
 	case e.absolute && e.unit == seconds:
-		return lifeEXAT
+		return ttlEXAT
 	case e.absolute:
-		return lifePXAT
+		return ttlPXAT
 	case e.unit == seconds:
-		return lifeEX
+		return ttlEX
 	}
-	return lifePX
+	return ttlPX
 }
 
 // choose sets l, unless another kind was chosen before.
-func (l *life) choose(to life) bool {
+func (l *ttlMode) choose(to ttlMode) bool {
 	if *l != 0 && *l != to {
 		return false
 	}
@@ -96,15 +95,15 @@ func (l *life) choose(to life) bool {
 	return true
 }
 
-// setCall has the options of SET. Their numbers are read later.
+// setCall has the options of SET. Their numbers are parsed later.
 type setCall struct {
 	keyspace.SetOptions
-	match    keyspace.Condition
-	life     life
-	expiry   expiry
-	revision int // index of the number of IFREV
-	lease    int // index of the number of LEASE
-	get      bool
+	match      keyspace.Condition
+	ttlMode    ttlMode
+	expiry     expiry
+	revisionAt int // index of the number of IFREV
+	leaseAt    int // index of the number of LEASE
+	get        bool
 }
 
 // setAccess returns what a SET does with its key.
@@ -134,7 +133,7 @@ func setWith(c *WriteCall) (resp.Value, error) {
 	if !s.options(c) {
 		return resp.None, errSyntax
 	}
-	if err := s.numbers(c); err != nil {
+	if err := s.parseNumbers(c); err != nil {
 		return resp.None, err
 	}
 	old := resp.Null()
@@ -177,7 +176,7 @@ func (s *setCall) option(c *WriteCall, i int) int {
 	ok, n := false, 1
 	switch {
 	case c.Is(i, "IFREV"):
-		s.revision, n = i+1, 2
+		s.revisionAt, n = i+1, 2
 		ok = i+1 < c.Len() && s.condition(keyspace.SetIfRevision, 0)
 	case comparisonOf(c.At(i)) != 0:
 		n = 2
@@ -187,10 +186,10 @@ func (s *setCall) option(c *WriteCall, i int) int {
 	case c.Is(i, "GET"):
 		s.get, ok = true, true
 	case c.Is(i, "LEASE"):
-		s.lease, n = i+1, 2
-		ok = i+1 < c.Len() && s.life.choose(lifeLease)
+		s.leaseAt, n = i+1, 2
+		ok = i+1 < c.Len() && s.ttlMode.choose(ttlLease)
 	default:
-		return s.shared(c, i)
+		return s.sharedOption(c, i)
 	}
 	if !ok {
 		return 0
@@ -198,8 +197,8 @@ func (s *setCall) option(c *WriteCall, i int) int {
 	return n
 }
 
-// shared is option for those options that MSETEX has too.
-func (s *setCall) shared(c *WriteCall, i int) int {
+// sharedOption is like option, for the options that SET shares with MSETEX.
+func (s *setCall) sharedOption(c *WriteCall, i int) int {
 	ok, n := false, 1
 	switch {
 	case c.Is(i, "NX"):
@@ -208,10 +207,10 @@ func (s *setCall) shared(c *WriteCall, i int) int {
 		ok = s.condition(keyspace.SetIfPresent, 0)
 	case c.Is(i, "KEEPTTL"):
 		s.KeepTTL = true
-		ok = s.life.choose(lifeKeep)
+		ok = s.ttlMode.choose(ttlKeep)
 	default:
 		n = 2
-		ok = s.expiry.parse(c.args, i) && s.life.choose(s.expiry.life())
+		ok = s.expiry.parse(c.args, i) && s.ttlMode.choose(s.expiry.mode())
 	}
 	if !ok {
 		return 0
@@ -229,18 +228,18 @@ func (s *setCall) condition(to keyspace.SetCondition, match keyspace.Comparison)
 	return true
 }
 
-// numbers reads the numbers of the options.
-func (s *setCall) numbers(c *WriteCall) (err error) {
+// parseNumbers reads the numbers of the options.
+func (s *setCall) parseNumbers(c *WriteCall) (err error) {
 	if s.Deadline, err = s.expiry.deadline(c); err != nil {
 		return err
 	}
-	if s.revision > 0 {
-		if s.Revision, err = c.Unsigned(s.revision); err != nil {
+	if s.revisionAt > 0 {
+		if s.Revision, err = c.Unsigned(s.revisionAt); err != nil {
 			return err
 		}
 	}
-	if s.lease > 0 {
-		if s.Lease, err = c.Unsigned(s.lease); err == nil && s.Lease == 0 {
+	if s.leaseAt > 0 {
+		if s.Lease, err = c.Unsigned(s.leaseAt); err == nil && s.Lease == 0 {
 			err = errNoLease
 		}
 	}
@@ -248,12 +247,12 @@ func (s *setCall) numbers(c *WriteCall) (err error) {
 }
 
 func getEX(c *WriteCall) (resp.Value, error) {
-	var l life
+	var l ttlMode
 	e := expiry{name: "getex"}
 	for i := 2; i < c.Len(); i++ {
 		switch {
-		case c.Is(i, "PERSIST") && l.choose(lifePersist):
-		case e.parse(c.args, i) && l.choose(e.life()):
+		case c.Is(i, "PERSIST") && l.choose(ttlPersist):
+		case e.parse(c.args, i) && l.choose(e.mode()):
 			i++
 		default:
 			return resp.None, errSyntax
@@ -263,7 +262,7 @@ func getEX(c *WriteCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), err
 	}
-	if l == 0 && c.repliesLater(c.At(1), value) {
+	if l == 0 && c.defersReply(c.At(1), value) {
 		return resp.Raw(nil), nil
 	}
 	if l == 0 { // nothing is written, so the reply needs no copy
@@ -273,9 +272,9 @@ func getEX(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	c.Tx.Copies(len(value))
-	old := c.keptString(c.At(1), value)
-	if l == lifePersist {
+	c.Tx.ChargeCopy(len(value))
+	old := c.stringReply(c.At(1), value)
+	if l == ttlPersist {
 		c.Tx.Persist(c.At(1))
 	} else {
 		c.Tx.Expire(c.At(1), deadline, 0)

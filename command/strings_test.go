@@ -9,7 +9,7 @@ import (
 )
 
 // putList makes key a list without a list command.
-func (s *stage) putList(key string) {
+func (s *fixture) putList(key string) {
 	b := s.store.Begin()
 	s.store.Lock()
 	tx := s.space.Begin(b, s.now, 0)
@@ -61,7 +61,7 @@ func TestStringsOnAnotherType(t *testing.T) {
 		{"BITFIELD l SET u8 0 1", wrong},
 		{"BITFIELD_RO l GET u8 0", wrong},
 	} {
-		s := newStage(t)
+		s := newFixture(t)
 		s.putList("l")
 		if got := s.do(c.line); got != c.want {
 			t.Errorf("%s = %s, want %s", c.line, got, c.want)
@@ -69,7 +69,7 @@ func TestStringsOnAnotherType(t *testing.T) {
 	}
 }
 
-// TestErrorsChangeNothing: a command that fails leaves no change, and so do those that find nothing to do.
+// TestErrorsChangeNothing: neither a command that fails nor one that has nothing to do leaves a change.
 func TestErrorsChangeNothing(t *testing.T) {
 	for _, line := range []string{
 		"INCR word", "INCRBYFLOAT word 1", "SETRANGE word 536870912 x", "SETRANGE word 0 \"\"", "SETBIT word 0 0", "SETBIT word 4294967296 1",
@@ -77,7 +77,7 @@ func TestErrorsChangeNothing(t *testing.T) {
 		"GETEX word", "GETEX word PERSIST", "GETEX word EX 0", "GETDEL none", "MSETNX none 1 word 2", "BITOP AND none gone",
 		"BITFIELD word GET u8 0", "BITFIELD word OVERFLOW FAIL SET u4 0 99", "BITFIELD word SET u8 0 97", "MSET a 1 b",
 	} {
-		s := newStage(t)
+		s := newFixture(t)
 		s.do("SET word abc")
 		before := s.store.Revision()
 		reply := s.do(line)
@@ -87,7 +87,7 @@ func TestErrorsChangeNothing(t *testing.T) {
 	}
 }
 
-// FuzzStrings runs whatever arguments there are: a handler must not panic.
+// FuzzStrings runs commands with arbitrary arguments: a handler must not panic.
 func FuzzStrings(f *testing.F) {
 	for _, line := range []string{
 		"SET k v PX 5 GET NX", "SET k v IFREV 3 LEASE 1", "GETEX k EXAT 5", "BITFIELD k OVERFLOW SAT INCRBY i5 #3 -7 GET u63 1",
@@ -107,7 +107,7 @@ func FuzzStrings(f *testing.F) {
 				return
 			}
 		}
-		s := newStage(t)
+		s := newFixture(t)
 		s.do("SET k abcdefghijk")
 		b := s.store.Begin()
 		tx := s.space.Begin(b, s.now, 1)

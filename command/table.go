@@ -33,7 +33,7 @@ func NewTable(families ...[]Spec) *Table {
 	return t
 }
 
-// Lookup finds a command by name in any case; nil if there is none. It does not allocate.
+// Lookup finds a command by name, ignoring case. It returns nil if there is none, and does not allocate.
 func (t *Table) Lookup(name []byte) *Spec {
 	var upper [nameMax]byte
 	if len(name) > nameMax {
@@ -45,7 +45,7 @@ func (t *Table) Lookup(name []byte) *Spec {
 // List returns all commands in the order of their declaration. The caller must not change the list.
 func (t *Table) List() []*Spec { return t.list }
 
-// Lookup finds a subcommand by name in any case; nil if there is none.
+// Lookup finds a subcommand by name, ignoring case. It returns nil if there is none.
 func (s *Spec) Lookup(name []byte) *Spec {
 	for i := range s.Sub {
 		if equalFold(name, s.Sub[i].Name) {

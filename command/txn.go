@@ -12,26 +12,26 @@ import (
 
 // Names of the internal commands for etcd's clients.
 const (
-	EtcdTxn     = " TXN"          // as TXN, in etcd's dialect
+	EtcdTxn     = " TXN"          // like TXN, with etcd's semantics
 	EtcdCompact = " ETCD-COMPACT" // revision: see keyspace.Tx.RaiseEtcdFloor
-	EtcdBegin   = " ETCD-BEGIN"   // see keyspace.Tx.BeginEtcd
+	EtcdBegin   = " ETCD-BEGIN"   // see keyspace.Tx.InitEtcd
 )
 
 // txns are the commands that come from etcd: see package txn.
 func txns() []Spec {
-	const walks = "O(N) with N being the number of keys that are named or lie in the ranges."
+	const cost = "O(N) with N being the number of keys that are named or lie in the ranges."
 	return []Spec{
 		{Name: "TXN", Syntax: "[compare [compare ...]] [THEN step [step ...]] [ELSE step [step ...]]",
 			Summary: "Compare values or revisions of strings, and take one of two lists of steps in one revision.",
-			Since:   "redoubt", Group: "redoubt", Complexity: walks, Needs: keyspace.SemanticsOfTxn, Arity: AtLeast(2),
+			Since:   "redoubt", Group: "redoubt", Complexity: cost, SemanticsMin: keyspace.SemanticsOfTxn, Arity: AtLeast(2),
 			Keys:  Keys{Find: txnKeys, Uses: txnUses, Access: "RW access update delete"},
-			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys, ACL: acl.String, Leases: leasesOfTxn(txn.OfRedis), Write: runTxn(txn.OfRedis)},
-		{Name: EtcdTxn, Syntax: "[word [word ...]]", Summary: "Write for a client of etcd.", Since: "redoubt", Group: "redoubt", Complexity: walks,
-			Needs: keyspace.SemanticsOfTxn, Arity: AtLeast(1), Flags: Internal | Undoable, Leases: leasesOfTxn(txn.OfEtcd), Write: runTxn(txn.OfEtcd)},
+			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys, ACL: acl.String, Leases: leasesOfTxn(txn.RedisDialect), Write: runTxn(txn.RedisDialect)},
+		{Name: EtcdTxn, Syntax: "[word [word ...]]", Summary: "Write for a client of etcd.", Since: "redoubt", Group: "redoubt", Complexity: cost,
+			SemanticsMin: keyspace.SemanticsOfTxn, Arity: AtLeast(1), Flags: Internal | AllowInMulti, Leases: leasesOfTxn(txn.EtcdDialect), Write: runTxn(txn.EtcdDialect)},
 		{Name: EtcdCompact, Syntax: "revision", Summary: "Compact for etcd's clients.", Since: "redoubt", Group: "redoubt", Complexity: "O(1)",
-			Needs: keyspace.SemanticsOfTxn, Arity: Exactly(2), Flags: Internal, Write: etcdCompact},
+			SemanticsMin: keyspace.SemanticsOfTxn, Arity: Exactly(2), Flags: Internal, Write: etcdCompact},
 		{Name: EtcdBegin, Summary: "Make the first revision.", Since: "redoubt", Group: "redoubt", Complexity: "O(1)",
-			Needs: keyspace.SemanticsOfTxn, Arity: Exactly(1), Flags: Internal | Undoable, Write: etcdBegin},
+			SemanticsMin: keyspace.SemanticsOfTxn, Arity: Exactly(1), Flags: Internal | AllowInMulti, Write: etcdBegin},
 	}
 }
 
@@ -46,8 +46,8 @@ func RevisionRange() Spec {
 	return Spec{Name: "RANGE", Syntax: "from to [LIMIT count]",
 		Summary: "List the strings from one key up to another in order, with their values and revisions.",
 		Since:   "redoubt", Group: "redoubt", Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
-		Arity: Between(4, 6), Keys: Keys{Uses: span}, Flags: Long | NoMulti | NoScript, ACL: acl.Keyspace, Read: revisionRange,
-		Added: keyspace.SemanticsOfTxn}
+		Arity: Between(4, 6), Keys: Keys{Uses: span}, Flags: LongRead | NoMulti | NoScript, ACL: acl.Keyspace, Read: revisionRange,
+		ScriptSemanticsMin: keyspace.SemanticsOfTxn}
 }
 
 func runTxn(d txn.Dialect) func(*WriteCall) (resp.Value, error) {
@@ -56,12 +56,12 @@ func runTxn(d txn.Dialect) func(*WriteCall) (resp.Value, error) {
 		if err != nil {
 			return resp.None, err
 		}
-		return t.Run(c.Tx, d, !c.Unheard)
+		return t.Run(c.Tx, d, !c.DiscardReply)
 	}
 }
 
 func txnUses(argv [][]byte) []acl.Use {
-	t, err := txn.Parse(argv, txn.OfRedis)
+	t, err := txn.Parse(argv, txn.RedisDialect)
 	if err != nil {
 		return nil
 	}
@@ -89,7 +89,7 @@ func etcdCompact(c *WriteCall) (resp.Value, error) {
 }
 
 func etcdBegin(c *WriteCall) (resp.Value, error) {
-	c.Tx.BeginEtcd()
+	c.Tx.InitEtcd()
 	return resp.OK(), nil
 }
 

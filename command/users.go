@@ -11,7 +11,7 @@ import (
 
 // Names of internal commands for users.
 const (
-	ChangeUsers = " USERS"     // serial [name line ...]: see keyspace.Tx.ChangeUsers. It replies with the new serial, or with 0 if the users have changed since
+	ChangeUsers = " USERS"     // serial [name line ...]: see keyspace.Tx.ChangeUsers. It replies with the new serial, or with 0 if the users have changed in the meantime
 	RunAs       = " AS"        // user command [arg ...]: runs a script with the rights of a user
 	RevokeAs    = " REVOKE-AS" // user id: LEASE REVOKE, if the user may write all keys of the lease
 	LeaseAs     = " LEASE-AS"  // user command [arg ...]: a command with Spec.Leases, if the user may write all keys of those leases
@@ -20,14 +20,14 @@ const (
 func userCommands() []Spec {
 	return []Spec{
 		{Name: ChangeUsers, Syntax: "serial [name line ...]", Summary: "Change users.", Since: "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of users changed.",
-			Arity: AtLeast(2), Flags: Internal, Needs: keyspace.SemanticsOfUsers, Write: changeUsers},
+			Arity: AtLeast(2), Flags: Internal, SemanticsMin: keyspace.SemanticsOfUsers, Write: changeUsers},
 		{Name: RunAs, Syntax: "user command [arg ...]", Summary: "Run a script with the permissions of a user.", Since: "redoubt", Group: "redoubt", Complexity: "That of the script.",
-			Arity: AtLeast(4), Keys: KeysCounted(4), Flags: Internal | Undoable, ACL: acl.Scripting, Needs: keyspace.SemanticsOfUsers, Write: runAs},
+			Arity: AtLeast(4), Keys: KeysCounted(4), Flags: Internal | AllowInMulti, ACL: acl.Scripting, SemanticsMin: keyspace.SemanticsOfUsers, Write: runAs},
 		{Name: RevokeAs, Syntax: "user id", Summary: "Revoke a lease with the permissions of a user.", Since: "redoubt", Group: "redoubt", Complexity: "O(N) with N being the number of keys attached.",
-			Arity: Exactly(3), Flags: Internal | Undoable, Needs: keyspace.SemanticsOfWork, Write: revokeAs},
+			Arity: Exactly(3), Flags: Internal | AllowInMulti, SemanticsMin: keyspace.SemanticsOfWork, Write: revokeAs},
 		{Name: LeaseAs, Syntax: "user command [arg ...]", Summary: "Use leases with the permissions of a user.", Since: "redoubt", Group: "redoubt",
 			Complexity: "O(N) with N being the number of keys attached.",
-			Arity:      AtLeast(4), Flags: Internal | Undoable, Needs: keyspace.SemanticsOfRelease4, Write: leaseAs},
+			Arity:      AtLeast(4), Flags: Internal | AllowInMulti, SemanticsMin: keyspace.SemanticsOfRelease4, Write: leaseAs},
 	}
 }
 
@@ -51,29 +51,28 @@ func changeUsers(c *WriteCall) (resp.Value, error) {
 	return resp.Int(serial + 1), nil
 }
 
-// runAs runs a script for a user. It takes the user's permissions at this place of the log, so that every replica allows the script the
-// same commands.
+// runAs runs a script for a user. It uses the user's permissions at this position of the log, so that every member allows the script the same commands.
 func runAs(c *WriteCall) (resp.Value, error) {
 	whole := c.args
 	spec := c.Scripting.Table.Lookup(whole[2])
-	if spec == nil || spec.Keys.Counted != 2 {
+	if spec == nil || spec.Keys.NumKeysAt != 2 {
 		return resp.None, errSyntax
 	}
 	rights := c.Scripting.rights(c.Tx.UserLine(string(whole[1])))
 	if spec.Write == nil { // EVAL_RO in a transaction has no Write
-		if c.Unheard {
+		if c.DiscardReply {
 			return resp.None, nil
 		}
 		view := c.Tx.View()
-		view.Within(nil)
-		if view.SpendFrom(c.Reads); c.Reads != nil {
-			c.Reads.BeginCommand()
+		view.SetAllowance(nil)
+		if view.SetBudget(c.ReadBudget); c.ReadBudget != nil {
+			c.ReadBudget.BeginCommand()
 		}
 		read := ReadCall{Scripting: c.Scripting, Caller: Caller{Rights: rights}}
 		read.Reset(whole[2:], &view, c.Proto)
 		v, err := spec.Read(&read)
 		c.Denials = read.Denials
-		c.Cached.note(c.Tx)
+		c.Cached.record(c.Tx)
 		return v, err
 	}
 	c.args, c.Rights = whole[2:], rights
@@ -81,30 +80,30 @@ func runAs(c *WriteCall) (resp.Value, error) {
 	return spec.Write(c)
 }
 
-// rightsKeptMax is for how many users a node keeps the parsed rights.
-const rightsKeptMax = 1000
+// rightsCacheMax is the maximum number of users whose parsed rights a node caches.
+const rightsCacheMax = 1000
 
-// judges has the parsed rights of users who run scripts, by their lines.
-type judges struct {
+// rightsCache has the parsed rights of users who run scripts, keyed by their ACL lines.
+type rightsCache struct {
 	mu     sync.Mutex
 	byLine map[string]*acl.Rights
 }
 
-// rights returns the rights in a user's line. A user that no longer exists may do nothing.
+// rights returns the rights in a user's ACL line. A user that no longer exists has no permissions.
 func (s *Scripting) rights(line string) *acl.Rights {
-	s.judges.mu.Lock()
-	defer s.judges.mu.Unlock()
-	if r, ok := s.judges.byLine[line]; ok {
+	s.rightsCache.mu.Lock()
+	defer s.rightsCache.mu.Unlock()
+	if r, ok := s.rightsCache.byLine[line]; ok {
 		return r
 	}
 	r := &acl.Rights{}
 	if u, err := acl.ParseUser(line); err == nil {
 		r = s.Table.ACL().Rights(u)
 	}
-	if len(s.judges.byLine) >= rightsKeptMax || s.judges.byLine == nil {
-		s.judges.byLine = map[string]*acl.Rights{}
+	if len(s.rightsCache.byLine) >= rightsCacheMax || s.rightsCache.byLine == nil {
+		s.rightsCache.byLine = map[string]*acl.Rights{}
 	}
-	s.judges.byLine[line] = r
+	s.rightsCache.byLine[line] = r
 	return r
 }
 

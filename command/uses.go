@@ -7,11 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 )
 
-// The permissions that a command needs follow from its declaration: from its keys and what it does with them, and from the channels to
-// which it publishes or subscribes.
+// The permissions that a command needs are derived from its declaration: from its keys and what it does with them, and from the channels to which it publishes or subscribes.
 
-// aclCommands returns the commands of a table as ACL rules name them. It always has those that scripts have built in, such as PING.
-// Otherwise a program that has no session commands would judge scripts differently.
+// aclCommands returns the commands of a table as ACL rules name them. It always includes those that are built into scripts, such as PING. Otherwise a program without session commands would check scripts differently.
 func (t *Table) aclCommands() *acl.Commands {
 	var list []acl.Command
 	for _, s := range t.Public() {
@@ -45,14 +43,14 @@ func (t *Table) ACL() *acl.Commands { return t.acl }
 func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 	k := &s.Keys
 	switch {
-	case k.First > 0 && k.Find == nil && len(k.Specs) == 0: // the quick way for most commands
+	case k.First > 0 && k.Find == nil && len(k.Specs) == 0: // the fast path for most commands
 		access := k.Access
-		if k.AccessBy != nil {
-			access = k.AccessBy(argv)
+		if k.AccessFunc != nil {
+			access = k.AccessFunc(argv)
 		} else if access == "" {
-			access = s.usualAccess()
+			access = s.defaultAccess()
 		}
-		need, isKey := needs(access)
+		need, isKey := requiredAccess(access)
 		last := k.Last
 		if last < 0 {
 			last += len(argv)
@@ -64,7 +62,7 @@ func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 		dst = append(dst, k.Uses(argv)...)
 	case k.any():
 		for _, i := range k.Positions(nil, argv) {
-			if need, isKey := needs(s.accessOf(i, argv)); isKey {
+			if need, isKey := requiredAccess(s.accessOf(i, argv)); isKey {
 				dst = append(dst, acl.Use{At: i, For: need})
 			}
 		}
@@ -78,9 +76,8 @@ func (s *Spec) Uses(dst []acl.Use, argv [][]byte) []acl.Use {
 	return dst
 }
 
-// needs returns the permission that the access of a key specification needs. A command that only learns whether a key exists, or how long
-// it is, needs none.
-func needs(access string) (need acl.Access, isKey bool) {
+// requiredAccess returns the permission that the access flags of a key specification require. A command that only learns whether a key exists, or how long it is, needs none.
+func requiredAccess(access string) (need acl.Access, isKey bool) {
 	switch access {
 	case "RO access":
 		return acl.ReadKey, true

@@ -24,14 +24,14 @@ func ZSets() []Spec {
 		{Name: "ZADD", Syntax: "key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]",
 			Summary: "Add one or more members to a sorted set, or update its score if it already exists", Since: "1.2.0", Group: "sorted-set",
 			Complexity: "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
-			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, ACL: acl.SortedSet, Write: zAdd, Idle: zAddNothing},
+			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM | Fast, ACL: acl.SortedSet, Write: zAdd, NoOp: zAddNoOp},
 		{Name: "ZINCRBY", Syntax: "key increment member",
 			Summary: "Increment the score of a member in a sorted set", Since: "1.2.0", Group: "sorted-set", Complexity: logarithmic,
 			Arity: Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM | Fast, ACL: acl.SortedSet, Write: zIncrBy},
 		{Name: "ZREM", Syntax: "key member [member ...]",
 			Summary: "Remove one or more members from a sorted set", Since: "1.2.0", Group: "sorted-set",
 			Complexity: "O(M*log(N)) with N being the number of elements in the sorted set and M the number of elements to be removed.",
-			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, ACL: acl.SortedSet, Write: zRem, Idle: zRemNothing},
+			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast, ACL: acl.SortedSet, Write: zRem, NoOp: zRemNoOp},
 		{Name: "ZCARD", Syntax: "key",
 			Summary: "Get the number of members in a sorted set", Since: "1.2.0", Group: "sorted-set", Complexity: "O(1)",
 			Arity: Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast, ACL: acl.SortedSet, Read: zCard},
@@ -51,19 +51,19 @@ func ZSets() []Spec {
 	}, slices.Concat(zSetSamples(), zSetRanges(), zSetCombinations(), zSetPops())...)
 }
 
-func zAdd(c *WriteCall) (resp.Value, error) { return zAddOrIncr(c, keyspace.Adding{}) }
+func zAdd(c *WriteCall) (resp.Value, error) { return zAddOrIncr(c, keyspace.AddOptions{}) }
 func zIncrBy(c *WriteCall) (resp.Value, error) {
-	return zAddOrIncr(c, keyspace.Adding{Increment: true})
+	return zAddOrIncr(c, keyspace.AddOptions{Increment: true})
 }
 
-// addOptions reads the options of ZADD, which ZINCRBY has too. rest is the index of the first score.
-func (a args) addOptions(o keyspace.Adding) (_ keyspace.Adding, changed bool, rest int, err error) {
+// zAddOptions reads the options of ZADD, which ZINCRBY has too. rest is the index of the first score.
+func (a args) zAddOptions(o keyspace.AddOptions) (_ keyspace.AddOptions, changed bool, rest int, err error) {
 	for rest = 2; ; rest++ {
 		switch {
 		case a.Is(rest, "NX"):
-			o.New = true
+			o.OnlyNew = true
 		case a.Is(rest, "XX"):
-			o.Existing = true
+			o.OnlyExisting = true
 		case a.Is(rest, "GT"):
 			o.Greater = true
 		case a.Is(rest, "LT"):
@@ -77,9 +77,9 @@ func (a args) addOptions(o keyspace.Adding) (_ keyspace.Adding, changed bool, re
 			switch {
 			case n == 0 || n%2 != 0:
 				err = errSyntax
-			case o.New && o.Existing:
+			case o.OnlyNew && o.OnlyExisting:
 				err = errAddNew
-			case o.Greater && (o.New || o.Less) || o.Less && o.New:
+			case o.Greater && (o.OnlyNew || o.Less) || o.Less && o.OnlyNew:
 				err = errAddGreater
 			case o.Increment && n > 2:
 				err = errAddOne
@@ -89,8 +89,8 @@ func (a args) addOptions(o keyspace.Adding) (_ keyspace.Adding, changed bool, re
 	}
 }
 
-func zAddOrIncr(c *WriteCall, o keyspace.Adding) (resp.Value, error) {
-	o, countChanged, rest, err := c.addOptions(o)
+func zAddOrIncr(c *WriteCall, o keyspace.AddOptions) (resp.Value, error) {
+	o, countChanged, rest, err := c.zAddOptions(o)
 	if err != nil {
 		return resp.None, err
 	}
@@ -106,24 +106,24 @@ func zAddOrIncr(c *WriteCall, o keyspace.Adding) (resp.Value, error) {
 }
 
 // addMembers adds members for ZADD and GEOADD, once the arguments are read.
-func addMembers(c *WriteCall, members []keyspace.Scored, o keyspace.Adding, countChanged bool) (resp.Value, error) {
+func addMembers(c *WriteCall, members []keyspace.Scored, o keyspace.AddOptions, countChanged bool) (resp.Value, error) {
 	z, err := c.Tx.ZSet(c.At(1))
 	if err != nil {
 		return resp.None, err
 	}
 	reply := resp.Null()
-	var joined, updated int64
+	var added, updated int64
 	for _, m := range members {
-		did, score, err := z.Add(m, o)
+		result, score, err := z.Add(m, o)
 		if err != nil {
 			return resp.None, errScore
 		}
-		if did != keyspace.Refused {
+		if result != keyspace.Refused {
 			reply = resp.Double(score)
 		}
-		switch did {
-		case keyspace.Joined:
-			joined++
+		switch result {
+		case keyspace.Inserted:
+			added++
 		case keyspace.Updated:
 			updated++
 		}
@@ -132,16 +132,16 @@ func addMembers(c *WriteCall, members []keyspace.Scored, o keyspace.Adding, coun
 	if o.Increment {
 		event = "zincr"
 	}
-	if joined+updated > 0 {
+	if added+updated > 0 {
 		c.Tx.Notify(keyspace.ClassZSet, event, c.At(1))
 	}
 	switch {
 	case o.Increment:
 		return reply, nil
 	case countChanged:
-		return resp.Int(joined + updated), nil
+		return resp.Int(added + updated), nil
 	}
-	return resp.Int(joined), nil
+	return resp.Int(added), nil
 }
 
 func zRem(c *WriteCall) (resp.Value, error) {
@@ -157,7 +157,7 @@ func zRem(c *WriteCall) (resp.Value, error) {
 	}
 	if removed > 0 {
 		c.Tx.Notify(keyspace.ClassZSet, "zrem", c.At(1))
-		z.Gone()
+		z.NotifyIfDeleted()
 	}
 	return resp.Int(removed), nil
 }

@@ -11,8 +11,8 @@ import (
 
 // Errors of combining sorted sets.
 const (
-	errWeight       Error = "ERR weight value is not a float"
-	errLimitTooLess Error = "ERR LIMIT can't be negative"
+	errWeight        Error = "ERR weight value is not a float"
+	errLimitNegative Error = "ERR LIMIT can't be negative"
 )
 
 // zSetCombinations are the commands that combine sorted sets. They accept sets too.
@@ -31,7 +31,7 @@ func zSetCombinations() []Spec {
 	}
 	store := func(name, since, syntax, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "destination " + keys + syntax, Summary: summary, Since: since, Group: "sorted-set", Complexity: cost,
-			Arity: AtLeast(4), Keys: keysStored(), Flags: DenyOOM, ACL: acl.SortedSet, Write: write}
+			Arity: AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACL: acl.SortedSet, Write: write}
 	}
 	card := read("ZINTERCARD", " [LIMIT limit]", "Intersect multiple sorted sets and return the cardinality of the result",
 		"O(N*K) worst case with N being the smallest input sorted set, K being the number of input sorted sets.", zInterCard)
@@ -47,8 +47,8 @@ func zSetCombinations() []Spec {
 	}
 }
 
-// keysStored declares a destination, the number of keys behind it, and these keys.
-func keysStored() Keys {
+// destinationAndKeys declares a destination, followed by a number of keys and those keys.
+func destinationAndKeys() Keys {
 	find := func(args [][]byte) []int {
 		keys := KeysCounted(2).Positions([]int{1}, args)
 		if len(keys) == 1 {
@@ -56,14 +56,14 @@ func keysStored() Keys {
 		}
 		return keys
 	}
-	return Keys{First: 1, Last: 1, Step: 1, Find: find}.With(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Counted: true, Access: "RO access"})
+	return Keys{First: 1, Last: 1, Step: 1, Find: find}.WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Counted: true, Access: "RO access"})
 }
 
-// combining is the way in which sorted sets are combined.
-type combining uint8
+// setOperation is the operation that combines sorted sets.
+type setOperation uint8
 
 const (
-	union combining = iota + 1
+	union setOperation = iota + 1
 	inter
 	diff
 	interCard
@@ -71,16 +71,16 @@ const (
 
 // combination has the arguments of a command that combines sorted sets.
 type combination struct {
-	how       combining
+	op        setOperation
 	sources   []keyspace.ZSource
 	aggregate keyspace.Aggregate
 	scores    bool  // the reply has the scores too
 	limit     int64 // where ZINTERCARD stops counting; 0 is no limit
 }
 
-// combination reads numkeys at argument at, looks up the keys behind it, and then reads the options. Redis reports mistakes in this order.
-func (a args) combination(view *keyspace.View, at int, how combining) (c combination, err error) {
-	c = combination{how: how, aggregate: keyspace.Sum}
+// combination parses numkeys at argument at, looks up the keys after it, and then parses the options. Redis reports errors in this order.
+func (a args) combination(view *keyspace.View, at int, op setOperation) (c combination, err error) {
+	c = combination{op: op, aggregate: keyspace.AggregateSum}
 	n, err := a.Int(at)
 	switch {
 	case err != nil:
@@ -100,7 +100,7 @@ func (a args) combination(view *keyspace.View, at int, how combining) (c combina
 }
 
 func (c *combination) options(a args, i int, storing bool) (err error) {
-	weighing := c.how == union || c.how == inter
+	weighing := c.op == union || c.op == inter
 	for i < len(a) && err == nil {
 		switch {
 		case weighing && a.Is(i, "WEIGHTS") && len(a)-i > len(c.sources):
@@ -114,11 +114,11 @@ func (c *combination) options(a args, i int, storing bool) (err error) {
 		case weighing && a.Is(i, "AGGREGATE") && i+1 < len(a):
 			c.aggregate, err = a.aggregate(i + 1)
 			i += 2
-		case c.how != interCard && !storing && a.Is(i, "WITHSCORES"):
+		case c.op != interCard && !storing && a.Is(i, "WITHSCORES"):
 			c.scores = true
 			i++
-		case c.how == interCard && a.Is(i, "LIMIT") && i+1 < len(a):
-			c.limit, err = a.positive(i+1, errLimitTooLess)
+		case c.op == interCard && a.Is(i, "LIMIT") && i+1 < len(a):
+			c.limit, err = a.nonNegative(i+1, errLimitNegative)
 			i += 2
 		default:
 			return errSyntax
@@ -130,18 +130,18 @@ func (c *combination) options(a args, i int, storing bool) (err error) {
 func (a args) aggregate(i int) (keyspace.Aggregate, error) {
 	switch {
 	case a.Is(i, "SUM"):
-		return keyspace.Sum, nil
+		return keyspace.AggregateSum, nil
 	case a.Is(i, "MIN"):
-		return keyspace.Least, nil
+		return keyspace.AggregateMin, nil
 	case a.Is(i, "MAX"):
-		return keyspace.Greatest, nil
+		return keyspace.AggregateMax, nil
 	}
 	return 0, errSyntax
 }
 
 // members returns the result.
 func (c *combination) members() []keyspace.Scored {
-	switch c.how {
+	switch c.op {
 	case union:
 		return keyspace.ZUnion(c.sources, c.aggregate)
 	case inter:
@@ -158,17 +158,17 @@ func (c *combination) size() (n int) {
 	return n
 }
 
-func zUnion(c *ReadCall) (resp.Value, error) { return showCombination(c, union) }
-func zInter(c *ReadCall) (resp.Value, error) { return showCombination(c, inter) }
-func zDiff(c *ReadCall) (resp.Value, error)  { return showCombination(c, diff) }
+func zUnion(c *ReadCall) (resp.Value, error) { return combinationReply(c, union) }
+func zInter(c *ReadCall) (resp.Value, error) { return combinationReply(c, inter) }
+func zDiff(c *ReadCall) (resp.Value, error)  { return combinationReply(c, diff) }
 
-func showCombination(c *ReadCall, how combining) (resp.Value, error) {
-	all, err := c.combination(c.View, 1, how)
-	if err != nil || c.View.TooLong(all.size()) {
+func combinationReply(c *ReadCall, op setOperation) (resp.Value, error) {
+	all, err := c.combination(c.View, 1, op)
+	if err != nil || c.View.DeferIfLong(all.size()) {
 		return resp.None, err
 	}
 	members := all.members()
-	list := c.items(len(members))
+	list := c.newListReply(len(members))
 	c.View.Unlocked(func() {
 		for _, m := range members {
 			list.addMember(m, all.scores, c.Proto)
@@ -179,7 +179,7 @@ func showCombination(c *ReadCall, how combining) (resp.Value, error) {
 
 func zInterCard(c *ReadCall) (resp.Value, error) {
 	all, err := c.combination(c.View, 1, interCard)
-	if err != nil || c.View.TooLong(all.size()) {
+	if err != nil || c.View.DeferIfLong(all.size()) {
 		return resp.None, err
 	}
 	return resp.Int(keyspace.ZInterCount(all.sources, all.limit)), nil
@@ -189,9 +189,9 @@ func zUnionStore(c *WriteCall) (resp.Value, error) { return storeCombination(c, 
 func zInterStore(c *WriteCall) (resp.Value, error) { return storeCombination(c, inter, "zinterstore") }
 func zDiffStore(c *WriteCall) (resp.Value, error)  { return storeCombination(c, diff, "zdiffstore") }
 
-func storeCombination(c *WriteCall, how combining, event string) (resp.Value, error) {
+func storeCombination(c *WriteCall, op setOperation, event string) (resp.Value, error) {
 	view := c.Tx.ReadView()
-	all, err := c.combination(&view, 2, how)
+	all, err := c.combination(&view, 2, op)
 	if err != nil {
 		return resp.None, err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// zSetPops are the commands that take members from sorted sets. Some of them can wait for members.
+// zSetPops are the commands that pop members from sorted sets. Some of them can block.
 func zSetPops() []Spec {
 	const (
 		popCost      = "O(log(N)*M) with N being the number of elements in the sorted set, and M being the number of elements popped."
@@ -17,7 +17,7 @@ func zSetPops() []Spec {
 	)
 	pop := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "key [count]", Summary: summary, Since: "5.0.0", Group: "sorted-set", Complexity: popCost,
-			Arity: AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast, ACL: acl.SortedSet, Write: write, Idle: popNothingScored}
+			Arity: AtLeast(2), Keys: KeyAt(1).As(popAccess), Flags: Fast, ACL: acl.SortedSet, Write: write, NoOp: zPopNoOp}
 	}
 	block := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, Syntax: "key [key ...] timeout", Summary: summary, Since: "5.0.0", Group: "sorted-set", Complexity: blockCost,
@@ -37,15 +37,15 @@ func zSetPops() []Spec {
 	}
 }
 
-// takeScored pops at least one and at most n members, and publishes the event.
-func takeScored(c *WriteCall, z *keyspace.ZSet, key []byte, highest bool, n int) []keyspace.Scored {
+// popMembers pops at least one and at most n members, and publishes the event.
+func popMembers(c *WriteCall, z *keyspace.ZSet, key []byte, highest bool, n int) []keyspace.Scored {
 	list := z.Pop(n, highest)
 	event := "zpopmin"
 	if highest {
 		event = "zpopmax"
 	}
 	c.Tx.Notify(keyspace.ClassZSet, event, key)
-	z.Gone()
+	z.NotifyIfDeleted()
 	return list
 }
 
@@ -59,7 +59,7 @@ func zPop(c *WriteCall, highest bool) (resp.Value, error) {
 	}
 	if many {
 		var err error
-		if n, err = c.positive(2, errNotPositive); err != nil {
+		if n, err = c.nonNegative(2, errNotPositive); err != nil {
 			return resp.None, err
 		}
 	}
@@ -67,11 +67,11 @@ func zPop(c *WriteCall, highest bool) (resp.Value, error) {
 	if err != nil || !z.Exists() || n == 0 {
 		return resp.Array(), err
 	}
-	list := takeScored(c, &z, c.At(1), highest, int(min(n, math.MaxInt32)))
+	list := popMembers(c, &z, c.At(1), highest, int(min(n, math.MaxInt32)))
 	if !many { // a single member is not wrapped in another array
 		return resp.Array(resp.Bulk(list[0].Name), resp.Double(list[0].Score)), nil
 	}
-	reply := c.items(2 * len(list))
+	reply := c.newListReply(2 * len(list))
 	for _, m := range list {
 		reply.addMember(m, true, c.Proto)
 	}
@@ -100,20 +100,20 @@ func zMPop(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	v, _, err := popScored(c, keys, highest, count)
+	v, _, err := zPopFirst(c, keys, highest, count)
 	return v, err
 }
 
-// popScored pops from the first sorted set that exists. It returns the key and an array of pairs.
-func popScored(c *WriteCall, keys [][]byte, highest bool, count int) (resp.Value, bool, error) {
+// zPopFirst pops from the first sorted set that exists. It returns the key and an array of pairs.
+func zPopFirst(c *WriteCall, keys [][]byte, highest bool, count int) (resp.Value, bool, error) {
 	for _, key := range keys {
 		z, err := c.Tx.ZSet(key)
 		if err != nil {
 			return resp.None, false, err
 		}
 		if z.Exists() {
-			list := takeScored(c, &z, key, highest, count)
-			reply := c.items(len(list))
+			list := popMembers(c, &z, key, highest, count)
+			reply := c.newListReply(len(list))
 			for _, m := range list {
 				reply.addArray(resp.Bulk(m.Name), resp.Double(m.Score))
 			}
@@ -137,7 +137,7 @@ func blockingZPop(c *WriteCall, highest bool) (resp.Value, error) {
 			return resp.None, err
 		}
 		if z.Exists() {
-			s := takeScored(c, &z, key, highest, 1)[0]
+			s := popMembers(c, &z, key, highest, 1)[0]
 			return resp.Array(resp.Bulk(key), resp.Bulk(s.Name), resp.Double(s.Score)), nil
 		}
 	}
@@ -152,7 +152,7 @@ func bZMPop(c *WriteCall) (resp.Value, error) {
 	if _, err := c.timeout(1); err != nil {
 		return resp.None, err
 	}
-	v, found, err := popScored(c, keys, highest, count)
+	v, found, err := zPopFirst(c, keys, highest, count)
 	if err != nil {
 		return v, err
 	}

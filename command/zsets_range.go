@@ -53,7 +53,7 @@ func zSetRanges() []Spec {
 		{Name: "ZRANGESTORE", Syntax: "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
 			Summary: "Store a range of members from sorted set into another key", Since: "6.2.0", Group: "sorted-set",
 			Complexity: "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements stored into the destination key.",
-			Arity:      AtLeast(5), Keys: KeysFromTo(1, 2, 1).With(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
+			Arity:      AtLeast(5), Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{Index: 1, Access: "OW update"}, KeySpec{Index: 2, Access: "RO access"}),
 			Flags: DenyOOM, ACL: acl.SortedSet, Write: zRangeStore},
 		count("ZCOUNT", "2.0.0", "Count the members in a sorted set with scores within the given values", zCount),
 		count("ZLEXCOUNT", "2.8.9", "Count the number of members in a sorted set between a given lexicographical range", zLexCount),
@@ -72,19 +72,18 @@ const (
 	byLex                      // by name, among members with the same score
 )
 
-// zRangeSpec is a range of a sorted set, and how it is shown.
+// zRangeSpec is a range of a sorted set, and the format of its reply.
 type zRangeSpec struct {
 	by            rangeBy // says which limits apply: start and stop, score, or lex
 	reverse       bool
-	scores        bool // show the scores too
+	scores        bool // include the scores in the reply
 	offset, count int64
 	start, stop   int64
 	score         keyspace.ScoreRange
 	lex           keyspace.LexRange
 }
 
-// zRangeSpec reads the limits at arguments at and at+1, and the options behind them. If by is given, the command fixes the kind and the
-// direction of the range, and no option may change them. A command that stores the range has no WITHSCORES.
+// zRangeSpec parses the limits at arguments at and at+1, and the options after them. If by is given, the command fixes the kind and the direction of the range, and no option may change them. A command that stores the range has no WITHSCORES.
 func (a args) zRangeSpec(at int, by rangeBy, reverse, storing bool) (r zRangeSpec, err error) {
 	r = zRangeSpec{by: by, reverse: reverse, count: -1}
 	chosen := by != 0
@@ -151,8 +150,7 @@ func (a args) scoreRange(low, high int) (r keyspace.ScoreRange, err error) {
 	return r, nil
 }
 
-// scoreLimit reads a score as Redis does. An open bracket in front excludes the limit from the range. An empty text is 0, and the text ends
-// at a zero byte.
+// scoreLimit parses a score as Redis does. The prefix "(" excludes the limit from the range. An empty text is 0, and a zero byte ends the text.
 func scoreLimit(b []byte) (f float64, open, ok bool) {
 	if len(b) > 0 && b[0] == '(' {
 		b, open = b[1:], true
@@ -171,7 +169,7 @@ func (a args) lexRange(low, high int) (r keyspace.LexRange, err error) {
 	return r, nil
 }
 
-// lexLimit reads a limit of a range of names: -, +, or a name behind a bracket.
+// lexLimit parses a limit of a lexicographic range: -, +, or a name with the prefix "[" or "(".
 func lexLimit(b []byte) (l keyspace.LexLimit, ok bool) {
 	switch {
 	case len(b) == 0:
@@ -206,14 +204,14 @@ func (r *zRangeSpec) ranks(z mvcc.Collection) (from, to int) {
 
 // walk calls fn with the members of the ranks from..to-1, in the order of the range.
 func (r *zRangeSpec) walk(z mvcc.Collection, from, to int, fn func(name []byte, score float64)) {
-	left := to - from
-	if left == 0 {
+	remaining := to - from
+	if remaining == 0 {
 		return
 	}
 	visit := func(e *mvcc.Element) bool {
 		fn(e.Name, mvcc.MajorScore(e.Major))
-		left--
-		return left > 0
+		remaining--
+		return remaining > 0
 	}
 	if r.reverse {
 		z.Scores.Descend(to-1, visit)
@@ -222,14 +220,14 @@ func (r *zRangeSpec) walk(z mvcc.Collection, from, to int, fn func(name []byte, 
 	}
 }
 
-func zRange(c *ReadCall) (resp.Value, error)           { return showRange(c, 0, false) }
-func zRevRange(c *ReadCall) (resp.Value, error)        { return showRange(c, byRank, true) }
-func zRangeByScore(c *ReadCall) (resp.Value, error)    { return showRange(c, byScore, false) }
-func zRevRangeByScore(c *ReadCall) (resp.Value, error) { return showRange(c, byScore, true) }
-func zRangeByLex(c *ReadCall) (resp.Value, error)      { return showRange(c, byLex, false) }
-func zRevRangeByLex(c *ReadCall) (resp.Value, error)   { return showRange(c, byLex, true) }
+func zRange(c *ReadCall) (resp.Value, error)           { return rangeReply(c, 0, false) }
+func zRevRange(c *ReadCall) (resp.Value, error)        { return rangeReply(c, byRank, true) }
+func zRangeByScore(c *ReadCall) (resp.Value, error)    { return rangeReply(c, byScore, false) }
+func zRevRangeByScore(c *ReadCall) (resp.Value, error) { return rangeReply(c, byScore, true) }
+func zRangeByLex(c *ReadCall) (resp.Value, error)      { return rangeReply(c, byLex, false) }
+func zRevRangeByLex(c *ReadCall) (resp.Value, error)   { return rangeReply(c, byLex, true) }
 
-func showRange(c *ReadCall, by rangeBy, reverse bool) (resp.Value, error) {
+func rangeReply(c *ReadCall, by rangeBy, reverse bool) (resp.Value, error) {
 	r, err := c.zRangeSpec(2, by, reverse, false)
 	if err != nil {
 		return resp.None, err
@@ -239,14 +237,14 @@ func showRange(c *ReadCall, by rangeBy, reverse bool) (resp.Value, error) {
 		return resp.Array(), err
 	}
 	from, to := r.ranks(z)
-	if c.View.Long(to - from) {
+	if c.View.DeferLongRead(to - from) {
 		return resp.Array(), nil
 	}
 	n, pairs := to-from, r.scores && c.Proto == resp.RESP3
 	if r.scores && !pairs {
 		n *= 2
 	}
-	reply := c.long()
+	reply := c.startReply()
 	reply.Array(n)
 	r.walk(z, from, to, func(name []byte, score float64) {
 		if pairs {
@@ -273,7 +271,7 @@ func zRangeStore(c *WriteCall) (resp.Value, error) {
 	var list []keyspace.Scored
 	if ok {
 		from, to := r.ranks(z)
-		c.Tx.Expect(to - from)
+		c.Tx.ExpectChanges(to - from)
 		list = make([]keyspace.Scored, 0, to-from)
 		r.walk(z, from, to, func(name []byte, score float64) {
 			list = append(list, keyspace.Scored{Name: name, Score: score})
@@ -303,7 +301,7 @@ func countRange(c *ReadCall, r zRangeSpec) (resp.Value, error) {
 	if !ok {
 		return resp.Int(0), err
 	}
-	c.View.Seeks()
+	c.View.ChargeSeek()
 	from, to := r.ranks(z)
 	return resp.Int(int64(to - from)), nil
 }
@@ -332,7 +330,7 @@ func removeRange(c *WriteCall, by rangeBy, event string) (resp.Value, error) {
 	removed := z.RemoveRanks(r.ranks(z.Collection()))
 	if removed > 0 {
 		c.Tx.Notify(keyspace.ClassZSet, event, c.At(1))
-		z.Gone()
+		z.NotifyIfDeleted()
 	}
 	return resp.Int(int64(removed)), nil
 }

@@ -16,7 +16,7 @@ const (
 	errRandomMany  Error = "ERR value is out of range"
 )
 
-// randomMax is how many elements a command may return if they may repeat.
+// randomMax is the maximum number of elements that a command returns if repetitions are allowed.
 const randomMax = 1 << 24
 
 // zSetSamples are the commands that return members of a sorted set in no particular order.
@@ -69,14 +69,14 @@ func randomMembers(c *ReadCall) (resp.Value, error) {
 	if count > 0 {
 		n = min(n, z.Len())
 	}
-	if c.View.Long(n) {
+	if c.View.DeferLongRead(n) {
 		return resp.Array(), nil
 	}
 	ranks := c.View.Picks
 	if count > 0 {
 		ranks = c.View.Sample
 	}
-	list := c.items(n)
+	list := c.newListReply(n)
 	c.View.Unlocked(func() {
 		for _, i := range ranks(z.Len(), n) {
 			e, _ := z.At(i)
@@ -99,21 +99,21 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	compact := c.View.Compact(c.At(1))
+	compact := c.View.IsCompactEncoded(c.At(1))
 	if compact { // Redis returns all of it, as ZRANGE does
 		o.count = z.Len()
 	}
-	if c.View.Long(min(o.count, z.Len())) {
+	if c.View.DeferLongRead(min(o.count, z.Len())) {
 		return resp.Array(), nil
 	}
-	list := c.items(0)
+	list := c.newListReply(0)
 	show := func(name []byte, score float64) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
 			list.add(resp.Bulk(name))
 			list.add(resp.Bulk(scannedScore(score, compact)))
 		}
 	}
-	c.View.Seeks()
+	c.View.ChargeSeek()
 	next := uint64(0)
 	if compact {
 		z.Scores.Ascend(0, func(e *mvcc.Element) bool {

@@ -1,27 +1,20 @@
-// Package commit takes the writes of this node to the log, and tells their senders the outcome. It knows nothing of connections.
+// Package commit proposes this node's writes to the Raft log, and reports their outcome. It knows nothing about connections.
 //
-// # The way of a write
+// # The path of a write
 //
-// A write may be answered only when a quorum has it on disk. One entry of the log for each write would cost one sync for each. So a node
-// gathers writes in a batch while its previous batch is under way, and a batch becomes one entry. There are five steps.
+// A write may be acknowledged only when a quorum has it on disk. One log entry per write would cost one sync per write. So a node collects writes in a batch while its previous batch is in flight, and each batch becomes one entry. There are five steps.
 //
-//  1. Stage, on an event loop. The session checks the command (clients/dispatch.go) and appends it to the writes of the loop's turn
-//     (clients/writes.go). At the end of the turn they go to the open batch, between Writer.Open and Writer.Done in this file. Evictions that
-//     make room go in front of them (room.go), and requests that free old versions go behind them (garbage.go).
-//  2. Propose. When no batch of this node is under way, the open one gets its time and its seed (replica/batcher.go), and goes to Raft
-//     (replica/propose.go). A follower's entry travels to the leader.
-//  3. Sync, on Raft's goroutine of each member. The entry is written to the log and synced (replica/internal/raftlog/save.go). It is
-//     committed when a quorum has done so.
-//  4. Apply, on one goroutine of each member. The commands run in order (sm/execute.go), and change the store in one batch that also holds
-//     the applied index (mvcc/batch.go). Only the node that proposed the entry encodes replies. It finds their place by Writer.Local.
-//  5. Reply. The batch is now decided, and Writer.decided passes it to the loops. Each appends the replies to its sessions' output, and sends
-//     them (clients/replies.go).
+//  1. Stage, on an event loop. The session checks the command (clients/dispatch.go) and appends it to the writes of the current loop iteration (clients/writes.go). At the end of the iteration they are added to the open batch, between Writer.Open and Writer.Done in this file. Evictions go before them (admission.go), and requests that free old versions go after them (garbage.go).
+//  2. Propose. When no batch of this node is in flight, the open batch gets its timestamp and seed (replica/batcher.go) and is passed to Raft (replica/propose.go). A follower forwards its entry to the leader.
+//  3. Sync, on each member's Raft goroutine. The entry is written to the log and synced (replica/internal/raftlog/save.go). It is committed when a quorum has done so.
+//  4. Apply, on one goroutine of each member. The commands run in order (sm/execute.go), and change the store in one batch that also holds the applied index (mvcc/batch.go). Only the node that proposed the entry encodes replies, into the buffer that Writer.Local returns.
+//  5. Reply. The batch is now decided, and Writer.onDecided passes it to the event loops. Each loop appends the replies to its sessions' output, and sends them (clients/replies.go).
 //
-// A node that is alone runs steps 3 and 4 side by side (beside.go). Its loops then withhold replies until the sync has ended (clients/beside.go).
+// A single node runs steps 3 and 4 concurrently (background_sync.go). Its loops then withhold replies until the sync has completed (clients/sync_wait.go).
 //
-// A batch that finds no quorum within write-timeout is decided too. Each of its writes gets an error that says whether it may still be applied.
+// A batch that does not reach a quorum within write-timeout is decided too. Each of its writes gets an error that says whether it may still be applied.
 //
-// Writes that come from no loop, such as expiry, begin at Writer.Submit (submit.go) and take the same way. The package starts no goroutine.
+// Writes that do not come from an event loop, such as expiry, start at Writer.Submit (submit.go) and take the same path. The package starts no goroutine.
 package commit
 
 import (
@@ -41,12 +34,12 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Options are what a Writer needs of its node.
+// Options are what a Writer needs from its node.
 type Options struct {
-	Conf  *conf.Set
-	Log   *slog.Logger
-	Clock *members.Clock
-	Spend func(bytes int) // is told how many bytes clients are about to add to the log
+	Conf            *conf.Set
+	Log             *slog.Logger
+	Clock           *members.Clock
+	ReserveLogSpace func(bytes int) // called with the number of bytes that clients are about to add to the log
 
 	Memory int64 // bytes that the node may use; 0 if that is not known
 }
@@ -54,45 +47,44 @@ type Options struct {
 // Batch is a batch of writes, with the receivers of their replies.
 type Batch = replica.Batch[*sm.Local]
 
-// Writer takes the writes of one node to the log. Any goroutine may use it after Start.
+// Writer proposes the writes of one node to the log. Any goroutine may use it after Start.
 type Writer struct {
 	Guard   Guard
-	Uses    keyspace.Uses // how keys are used, by which they are chosen for eviction
+	Uses    keyspace.AccessTracking // key access statistics, by which keys are chosen for eviction
 	Batcher *replica.Batcher[*sm.Local]
 
-	// Deliver gets each decided batch, to answer the ops that were added between Open and Done. fault is None if the batch was applied. Deliver
-	// must not block, and must pass local to Recycle in the end. It is set before Start.
-	Deliver func(local *sm.Local, fault resp.Value)
+	// Deliver receives each decided batch, to answer the ops that were added between Open and Done. errReply is None if the batch was applied. Deliver must not block, and must eventually pass local to Recycle. It is set before Start.
+	Deliver func(local *sm.Local, errReply resp.Value)
 
-	conf    *conf.Set
-	log     *slog.Logger
-	clock   *members.Clock
-	spend   func(bytes int)
-	memory  int64
-	machine *sm.Machine
-	replica *replica.Replica
-	ready   atomic.Pointer[replica.Batcher[*sm.Local]] // Batcher, for callbacks that may run before Start; nil until then
-	locals  sync.Pool                                  // of *sm.Local
-	room    room
+	conf            *conf.Set
+	log             *slog.Logger
+	clock           *members.Clock
+	reserveLogSpace func(bytes int)
+	memory          int64
+	machine         *sm.Machine
+	replica         *replica.Replica
+	startedBatcher  atomic.Pointer[replica.Batcher[*sm.Local]] // Batcher, for callbacks that may run before Start; nil until then
+	locals          sync.Pool                                  // of *sm.Local
+	admission       admission
 
-	applyTime  atomic.Int64 // see ApplyTime
-	applyStart int64        // monotonic time when apply began this node's last batch; used only by the goroutine that applies
-	applyOps   int          // number of ops in that batch; used only by the goroutine that applies
-	changing   int64        // sum of all calls of Changed; used only by the goroutine that applies
+	applyTime      atomic.Int64 // see ApplyTime
+	applyStart     int64        // monotonic time at which apply began this node's last batch; used only by the apply goroutine
+	applyOps       int          // number of ops in that batch; used only by the apply goroutine
+	changesApplied int64        // sum of all calls of Changed; used only by the apply goroutine
 
-	changed atomic.Int64 // see Changes
-	counted atomic.Int64 // value of changed when freeGarbage last ran
-	owed    atomic.Int64 // number of changes for which no batch has freed garbage yet
-	pace    atomic.Int64 // see freeAtOnce
-	garbage atomic.Int64 // versions that compaction has yet to free, as LookForGarbage last counted them
+	changesPublished atomic.Int64 // see Changes
+	changesCounted   atomic.Int64 // value of changesPublished when freeGarbage last ran
+	garbageDebt      atomic.Int64 // number of changes for which no batch has freed garbage yet
+	garbageRate      atomic.Int64 // see garbageBudget
+	garbage          atomic.Int64 // versions that compaction has yet to free, as CountGarbage last counted them
 
-	syncer  *aio.Syncer                     // syncs the Raft log while entries are applied; nil if the system cannot
-	besides atomic.Pointer[replica.Replica] // the replica whose log syncer syncs; nil without syncer
+	syncer        *aio.Syncer                     // syncs the Raft log while entries are applied; nil if the system cannot
+	syncedReplica atomic.Pointer[replica.Replica] // the replica whose log syncer syncs; nil without syncer
 }
 
-// New returns a Writer that follows the configuration. The state machine may call it before Start, while it replays the log.
+// New returns a Writer that tracks changes of the configuration. The state machine may call the Writer before Start, while it replays the log.
 func New(o Options) *Writer {
-	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, spend: o.Spend, memory: o.Memory}
+	w := &Writer{conf: o.Conf, log: o.Log, clock: o.Clock, reserveLogSpace: o.ReserveLogSpace, memory: o.Memory}
 	w.SetPinned(NothingPinned)
 	w.locals.New = func() any { return new(sm.Local) }
 	w.configure(nil)
@@ -101,8 +93,8 @@ func New(o Options) *Writer {
 }
 
 func (w *Writer) configure([]string) {
-	w.configureRoom(w.conf.View())
-	if b := w.ready.Load(); b != nil {
+	w.configureAdmission(w.conf.View())
+	if b := w.startedBatcher.Load(); b != nil {
 		b.SetWriteTimeout(w.Timeout())
 	}
 }
@@ -112,7 +104,7 @@ func (w *Writer) Timeout() time.Duration {
 	return time.Duration(w.conf.Int("write-timeout")) * time.Millisecond
 }
 
-// Start makes the Batcher, which the caller has to close.
+// Start creates the Batcher, which the caller has to close.
 func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 	w.machine, w.replica = machine, rep
 	w.Batcher = replica.NewBatcher(rep, replica.BatcherOptions[*sm.Local]{
@@ -123,34 +115,33 @@ func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 		Now:          w.clock.Estimate,
 		Seed:         rand.Uint64,
 		NewLocal:     func() *sm.Local { return w.locals.Get().(*sm.Local) },
-		Decided:      w.decided,
+		Decided:      w.onDecided,
 		WriteTimeout: w.Timeout(),
 		Gather:       replica.Gather{Fraction: 5, Max: time.Millisecond},
 	})
-	w.ready.Store(w.Batcher)
+	w.startedBatcher.Store(w.Batcher)
 }
 
-// Open locks the open batch for requests of size bytes, and puts room in front of them. The caller appends requests and ops, and calls Done.
-func (w *Writer) Open(size int, room Front) *Batch {
-	w.spend(len(room.body) + size)
-	batch := w.Batcher.OpenFor(len(room.body) + size)
-	room.put(batch)
+// Open locks the open batch for requests of size bytes, and adds the evictions first. The caller appends requests and ops, and then calls Done.
+func (w *Writer) Open(size int, evictions Evictions) *Batch {
+	w.reserveLogSpace(len(evictions.body) + size)
+	batch := w.Batcher.OpenFor(len(evictions.body) + size)
+	evictions.addTo(batch)
 	return batch
 }
 
 // Done unlocks the batch. If c is not nil, it is released when the batch is decided.
-func (w *Writer) Done(batch *Batch, c *Claim) {
+func (w *Writer) Done(batch *Batch, c *Reservation) {
 	if c != nil {
-		c.put(batch)
+		c.addTo(batch)
 	}
 	w.freeGarbage(batch)
 	w.Batcher.Done()
 }
 
-// Local returns where the replies go of a batch that is about to be applied. It returns nil if this process did not
-// propose the batch. Only the goroutine that applies calls it.
+// Local returns the destination for the replies of a batch that is about to be applied. It returns nil if this process did not propose the batch. Only the apply goroutine calls it.
 func (w *Writer) Local(node, incarnation, number uint64) *sm.Local {
-	b := w.ready.Load()
+	b := w.startedBatcher.Load()
 	if b == nil || node != w.replica.ID() {
 		return nil
 	}
@@ -162,10 +153,10 @@ func (w *Writer) Local(node, incarnation, number uint64) *sm.Local {
 	return local
 }
 
-// Applied is called for each batch of any member after its commit to the engine. Only the goroutine that applies calls it.
+// Applied is called for each batch of any member, after it was committed to the storage engine. Only the apply goroutine calls it.
 func (w *Writer) Applied(node, _, number uint64) {
-	w.changed.Store(w.changing)
-	b := w.ready.Load()
+	w.changesPublished.Store(w.changesApplied)
+	b := w.startedBatcher.Load()
 	if b == nil {
 		return
 	}
@@ -177,16 +168,16 @@ func (w *Writer) Applied(node, _, number uint64) {
 	b.Applied(number)
 }
 
-// Incarnated is called when the first entry of a process was applied. Only the goroutine that applies calls it.
+// Incarnated is called when the first entry of a process was applied. Only the apply goroutine calls it.
 func (w *Writer) Incarnated(node, nonce, incarnation uint64) {
-	if b := w.ready.Load(); b != nil && node == w.replica.ID() {
+	if b := w.startedBatcher.Load(); b != nil && node == w.replica.ID() {
 		b.Incarnated(nonce, incarnation)
 	}
 }
 
 // Recovered is called when a snapshot has replaced the state. It tells the batcher which batches of this node the snapshot contains.
 func (w *Writer) Recovered() {
-	if b := w.ready.Load(); b != nil {
+	if b := w.startedBatcher.Load(); b != nil {
 		receipt := w.machine.Receipt(w.replica.ID())
 		b.Recovered(receipt.Incarnation, receipt.Number)
 	}
@@ -195,28 +186,28 @@ func (w *Writer) Recovered() {
 // ApplyTime returns the nanoseconds per op that it took to apply the last batch of this node.
 func (w *Writer) ApplyTime() int64 { return w.applyTime.Load() }
 
-// decided is called when the outcome of a batch is known. It answers the requests of Submit and releases claims. Deliver does the rest.
-func (w *Writer) decided(b *Batch, err error) {
+// onDecided is called when the outcome of a batch is known. It answers the requests of Submit and releases reservations. Deliver does the rest.
+func (w *Writer) onDecided(b *Batch, err error) {
 	local, start := b.Local, 0
 	b.Local = nil
 	for i := range local.Ops {
 		op := &local.Ops[i]
 		switch o := op.Owner.(type) {
-		case *Claim:
-			w.room.release(o)
+		case *Reservation:
+			w.admission.release(o)
 		case Decided:
 			if err != nil {
-				o(faultOf(err).Append(nil, resp.RESP2), true)
+				o(errorReply(err).Append(nil, resp.RESP2), true)
 			} else {
-				o(local.Out[start:op.End], false)
+				o(local.Out[start:op.ReplyEnd], false)
 			}
 		}
-		start = op.End
+		start = op.ReplyEnd
 	}
-	w.Deliver(local, faultOf(err))
+	w.Deliver(local, errorReply(err))
 }
 
-// Recycle takes back what Deliver got, when all replies are copied out of it.
+// Recycle takes back the value passed to Deliver, once all replies have been copied out of it.
 func (w *Writer) Recycle(local *sm.Local) {
 	local.Reset()
 	w.locals.Put(local)
@@ -229,7 +220,7 @@ var (
 	ReplyLost      = resp.Error("APPLIED reply lost in snapshot transfer")
 )
 
-func faultOf(err error) resp.Value {
+func errorReply(err error) resp.Value {
 	switch {
 	case err == nil:
 		return resp.None

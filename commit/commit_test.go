@@ -9,8 +9,8 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// TestFates: a client learns whether its write was applied, was not, or that nobody knows.
-func TestFates(t *testing.T) {
+// TestOutcomes checks that a client learns whether its write was applied, was not applied, or has an unknown outcome.
+func TestOutcomes(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want resp.Value
@@ -21,23 +21,23 @@ func TestFates(t *testing.T) {
 		{fmt.Errorf("batch 7: %w", replica.ErrReplyLost), ReplyLost},
 		{errors.New("too late"), OutcomeUnknown},
 	} {
-		if got := faultOf(c.err); string(got.Encode(resp.RESP2)) != string(c.want.Encode(resp.RESP2)) {
+		if got := errorReply(c.err); string(got.Encode(resp.RESP2)) != string(c.want.Encode(resp.RESP2)) {
 			t.Errorf("faultOf(%v) = %v, want %v", c.err, got, c.want)
 		}
 	}
 }
 
-// TestGarbageOfManyChanges: what a pipeline of COPYs leaves is freed as quickly as it comes, and one COPY of a million elements is not freed at once.
+// TestGarbageOfManyChanges checks that the garbage of a pipeline of COPYs is freed as fast as it is produced, and that the garbage of one COPY of a million elements is not freed all at once.
 func TestGarbageOfManyChanges(t *testing.T) {
 	const many = 300_000
 	w := &Writer{}
-	once := w.freeAtOnce(1_000_000)
-	if next := w.freeAtOnce(1); once > compactAtOnceMax || next > compactAtOnceMax {
+	once := w.garbageBudget(1_000_000)
+	if next := w.garbageBudget(1); once > compactPerRequestMax || next > compactPerRequestMax {
 		t.Errorf("behind a million changes batches free for %d and %d", once, next)
 	}
 	var freed int64
-	for range 100 { // every other batch is made up before the last one was applied
-		freed += w.freeAtOnce(many) + w.freeAtOnce(0)
+	for range 100 { // every other batch is built before the previous one was applied
+		freed += w.garbageBudget(many) + w.garbageBudget(0)
 	}
 	if freed < 90*many {
 		t.Errorf("batches free for %d changes in 100 times %d", freed, many)

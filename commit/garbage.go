@@ -10,24 +10,24 @@ import (
 
 // How much garbage a batch frees.
 const (
-	compactPerChange = 2    // versions that freeGarbage frees for each change: more than a change can supersede
-	compactAfter     = 1024 // changes that gather before freeGarbage frees versions: deleting many rows at a time costs less per row
-	compactAtOnceMax = 8192 // changes for which one request of freeGarbage frees versions
+	compactPerChange     = 2    // versions that freeGarbage frees for each change: more than a change can supersede
+	compactChangesMin    = 1024 // changes that accumulate before freeGarbage frees versions: deleting many rows at once costs less per row
+	compactPerRequestMax = 8192 // changes for which one request of freeGarbage frees versions
 )
 
-// Changed counts changes that are applied, from the writes of any node. Only the goroutine that applies calls it.
-func (w *Writer) Changed(n int) { w.changing += int64(n) }
+// Changed counts applied changes, from the writes of any node. Only the apply goroutine calls it.
+func (w *Writer) Changed(n int) { w.changesApplied += int64(n) }
 
 // Changes returns the sum of all calls of Changed up to the last call of Applied.
-func (w *Writer) Changes() int64 { return w.changed.Load() }
+func (w *Writer) Changes() int64 { return w.changesPublished.Load() }
 
-// CompactStep returns the request that frees up to max versions which compaction has passed.
+// CompactStep returns the request that frees up to max versions below the compacted revision.
 func CompactStep(max int) [][]byte {
 	return [][]byte{[]byte(command.CompactStep), strconv.AppendInt(nil, int64(max), 10)}
 }
 
-// LookForGarbage returns how many versions compaction has passed that are not freed yet. It notes the number for freeGarbage.
-func (w *Writer) LookForGarbage() (garbage int) {
+// CountGarbage returns how many versions below the compacted revision are not freed yet. It records the number for freeGarbage.
+func (w *Writer) CountGarbage() (garbage int) {
 	if w.machine.RLock() {
 		garbage = w.machine.Space().Store.Garbage()
 	}
@@ -39,36 +39,34 @@ func (w *Writer) LookForGarbage() (garbage int) {
 // freeGarbage adds requests to a batch of writes that free the versions which earlier changes superseded. So compaction keeps up with any rate of
 // writes, and needs no entries of its own under load.
 func (w *Writer) freeGarbage(batch *Batch) {
-	now := w.changed.Load()
-	changed := now - w.counted.Swap(now)
-	pace := w.freeAtOnce(changed)
+	now := w.changesPublished.Load()
+	changed := now - w.changesCounted.Swap(now)
+	pace := w.garbageBudget(changed)
 	if w.garbage.Load() == 0 {
-		w.owed.Store(0)
+		w.garbageDebt.Store(0)
 		return
 	}
-	owed := w.owed.Add(changed)
-	if owed < compactAfter {
+	owed := w.garbageDebt.Add(changed)
+	if owed < compactChangesMin {
 		return
 	}
-	owed = min(owed, max(compactAfter, pace))
-	w.owed.Add(-owed)
-	for ; owed > 0; owed -= compactAtOnceMax { // several requests, since readers get the store's lock between them
-		batch.Body = sm.AppendCommand(batch.Body, 0, CompactStep(compactPerChange*int(min(owed, compactAtOnceMax))))
+	owed = min(owed, max(compactChangesMin, pace))
+	w.garbageDebt.Add(-owed)
+	for ; owed > 0; owed -= compactPerRequestMax { // several requests, since readers get the store's lock between them
+		batch.Body = sm.AppendCommand(batch.Body, 0, CompactStep(compactPerChange*int(min(owed, compactPerRequestMax))))
 		batch.Requests++
 		batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2})
 	}
 }
 
-// freeAtOnce returns for how many changes a batch may free garbage, given the number of changes since the last batch. The result follows that number
-// step by step. If it rose at once, the writes behind a COPY of a million elements would wait for as long as the COPY took. If it did not
-// rise at all, garbage would pile up during a pipeline of such COPYs.
-func (w *Writer) freeAtOnce(changed int64) int64 {
-	pace := w.pace.Load()
+// garbageBudget returns for how many changes a batch may free garbage, given the number of changes since the last batch. The result approaches that number gradually. If it rose at once, the writes after a COPY of a million elements would wait as long as the COPY took. If it did not rise at all, garbage would pile up during a pipeline of such COPYs.
+func (w *Writer) garbageBudget(changed int64) int64 {
+	pace := w.garbageRate.Load()
 	if changed > pace {
-		pace = min(changed, 2*pace+compactAtOnceMax)
+		pace = min(changed, 2*pace+compactPerRequestMax)
 	} else {
 		pace -= (pace - changed) / 4
 	}
-	w.pace.Store(pace)
+	w.garbageRate.Store(pace)
 	return pace
 }

@@ -2,13 +2,12 @@ package commit
 
 import "github.com/redoubt-db/redoubt/sm"
 
-// SubmitGrowing is SubmitFor for a client's write that may add so many bytes to the data. It makes room for them, as the event loops do for their
-// writes. The caller has asked Guard and JudgeRoom.
-func (w *Writer) SubmitGrowing(client string, db uint32, args [][]byte, grows int64, done Decided) {
-	claim := w.Claim(nil, grows)
-	batch := w.Open(sm.RequestSize(args), w.MakeRoom(claim, 1))
-	w.credit(batch, client)
+// SubmitGrowing is SubmitFor for a client's write that may add growth bytes to the data. It evicts keys for them, as the event loops do for their writes. The caller has already checked Guard and CheckAdmission.
+func (w *Writer) SubmitGrowing(client string, db uint32, args [][]byte, growth int64, done Decided) {
+	reservation := w.Reserve(nil, growth)
+	batch := w.Open(sm.RequestSize(args), w.PlanEvictions(reservation, 1))
+	w.appendClientName(batch, client)
 	batch.Body = sm.AppendCommand(batch.Body, db, args)
-	expect(batch, done)
-	w.Done(batch, claim)
+	addRequestOp(batch, done)
+	w.Done(batch, reservation)
 }

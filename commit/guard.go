@@ -10,22 +10,22 @@ import (
 // Guard refuses commands that may grow the data while one of its fields is set. A command is refused before it is proposed, and never in apply, since
 // the fields may differ from node to node.
 type Guard struct {
-	NoMemory atomic.Bool // the data exceed maxmemory, even without the values that the disk has too
-	NoSpace  atomic.Bool // free disk space is below free-space-reserve
-	OverFull atomic.Bool // the alarm NOSPACE is raised
-	Foreign  atomic.Bool // this node, a cluster of one, has raised the alarm FOREIGN
-	MostFull atomic.Bool // the voters with free disk space are no quorum: see Group.QuorumHasRoom
+	NoMemory       atomic.Bool // the data exceed maxmemory, even without the values that could be offloaded to disk
+	NoSpace        atomic.Bool // free disk space is below free-space-reserve
+	OverQuota      atomic.Bool // the alarm NOSPACE is raised
+	Foreign        atomic.Bool // this node, a group of one, has raised the alarm FOREIGN
+	QuorumDiskFull atomic.Bool // the voters with free disk space are not a quorum: see Group.QuorumHasDiskSpace
 }
 
-// The refusals of a Guard.
+// The error replies of a Guard.
 var (
-	OutOfMemory   = resp.Error("OOM command not allowed when used memory > 'maxmemory'.")
-	overFullReply = resp.Error("NOSPACE a member's data are above quota-bytes; delete and compact, or raise it; see RAFT ALARM LIST")
-	mostFullReply = resp.Error("NOSPACE the members whose disks have room are no quorum; make room on the others; see RAFT ALARM LIST")
-	noSpaceReply  = resp.Error("NOSPACE free disk space is below free-space-reserve; delete or compact, or make room")
+	OutOfMemory         = resp.Error("OOM command not allowed when used memory > 'maxmemory'.")
+	overQuotaReply      = resp.Error("NOSPACE a member's data are above quota-bytes; delete and compact, or raise it; see RAFT ALARM LIST")
+	quorumDiskFullReply = resp.Error("NOSPACE the members whose disks have room are no quorum; make room on the others; see RAFT ALARM LIST")
+	noSpaceReply        = resp.Error("NOSPACE free disk space is below free-space-reserve; delete or compact, or make room")
 )
 
-// Busy refuses writes while this node is too far behind to apply them in time. A write with this reply was not proposed.
+// Busy is the reply to writes while this node lags too far to apply them in time. A write with this reply was not proposed.
 var Busy = resp.Error("BUSY this node has not applied yet what is committed, or has too much waiting; the command was not applied, try again")
 
 // Refusal returns the error for commands that may grow the data, or None if they are allowed.
@@ -35,10 +35,10 @@ func (g *Guard) Refusal() resp.Value {
 		return resp.Error("READONLY " + members.ClaimedReason)
 	case g.NoSpace.Load():
 		return noSpaceReply
-	case g.OverFull.Load():
-		return overFullReply
-	case g.MostFull.Load():
-		return mostFullReply
+	case g.OverQuota.Load():
+		return overQuotaReply
+	case g.QuorumDiskFull.Load():
+		return quorumDiskFullReply
 	case g.NoMemory.Load():
 		return OutOfMemory
 	}

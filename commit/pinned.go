@@ -12,18 +12,18 @@ import (
 // Pinned history does not count toward maxmemory, like the output buffers of replicas in Redis. If it
 // did, each eviction would add history and so cause further evictions.
 
-// pinnedShare is the part of maxmemory that pinned history may take. Beyond it, history is compacted.
+// pinnedShare is the divisor of maxmemory that bounds pinned history. History beyond that is compacted.
 const pinnedShare = 4
 
 // NothingPinned is the argument of SetPinned if no reader needs history.
 const NothingPinned = math.MaxUint64
 
 // SetPinned sets the revision up to which eviction may compact history.
-func (w *Writer) SetPinned(rev uint64) { w.room.pinned.Store(rev) }
+func (w *Writer) SetPinned(rev uint64) { w.admission.pinned.Store(rev) }
 
 // Pin keeps the history after a revision for a new reader, until the next call of SetPinned.
 func (w *Writer) Pin(rev uint64) {
-	for pinned := &w.room.pinned; ; {
+	for pinned := &w.admission.pinned; ; {
 		if old := pinned.Load(); old <= rev || pinned.CompareAndSwap(old, rev) {
 			return
 		}
@@ -41,9 +41,9 @@ func (w *Writer) pinnedBytesMax(limit int64) int64 {
 
 // PinnedBytes returns how many bytes of the data do not count toward maxmemory because they are pinned.
 func (w *Writer) PinnedBytes(m mvcc.DataMemory) int64 {
-	limit := w.room.limit.Load()
-	if limit == 0 || w.room.pinned.Load() == NothingPinned {
+	limit := w.admission.limit.Load()
+	if limit == 0 || w.admission.pinned.Load() == NothingPinned {
 		return 0
 	}
-	return min(m.Used-bounded(m, limit), w.pinnedBytesMax(limit))
+	return min(m.Used-countedBytes(m, limit), w.pinnedBytesMax(limit))
 }

@@ -10,27 +10,27 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has the writes that come from no event loop: expiry, compaction, changes of users, data that are copied from another server.
+// This file has the writes that do not come from an event loop: expiry, compaction, changes of users, and data copied from another server.
 
 // ErrUndecided is the error of a request whose batch has failed. The request may or may not have been applied.
 var ErrUndecided = errors.New("server: request was not settled")
 
-// undecided is ErrUndecided with the error reply that a client's write would have got.
-type undecided string
+// undecidedError is ErrUndecided with the error reply that a client's write would have received.
+type undecidedError string
 
-func (undecided) Error() string { return ErrUndecided.Error() }
-func (undecided) Unwrap() error { return ErrUndecided }
+func (undecidedError) Error() string { return ErrUndecided.Error() }
+func (undecidedError) Unwrap() error { return ErrUndecided }
 
-// Fault returns the reply for a client whose command has met ErrUndecided. It is NoQuorum only if the request will never be applied.
-func Fault(err error) resp.Value {
-	var reply undecided
+// ErrorReply returns the reply for a client whose command failed with ErrUndecided. It is NoQuorum only if the request will never be applied.
+func ErrorReply(err error) resp.Value {
+	var reply undecidedError
 	if !errors.As(err, &reply) {
 		return OutcomeUnknown
 	}
 	return resp.Error(strings.TrimSpace(string(reply[1:])))
 }
 
-// Decided gets the reply to a request in RESP2. If its batch has failed, that is NoQuorum or one of its kin. It must neither block nor keep the reply.
+// Decided receives the reply to a request, in RESP2. If the batch failed, the reply is NoQuorum, OutcomeUnknown or ReplyLost. The function must not block or keep the reply.
 type Decided = func(reply []byte, failed bool)
 
 // Submit proposes a command of the node itself in the next batch. done may be nil.
@@ -45,15 +45,15 @@ func (w *Writer) Submit(db uint32, args [][]byte, done Decided) {
 // changes of internal commands. If some member may not know the command, nothing is proposed, and done gets an error reply at once.
 func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided) {
 	if !w.machine.InForce(args) {
-		done(command.NotInForce(strings.ToLower(strings.TrimSpace(string(args[0])))).Encode(resp.RESP2), false)
+		done(command.NotEnabled(strings.ToLower(strings.TrimSpace(string(args[0])))).Encode(resp.RESP2), false)
 		return
 	}
 	batch := w.Batcher.OpenFor(sm.RequestSize(args))
 	if args[0][0] != ' ' {
-		w.credit(batch, client)
+		w.appendClientName(batch, client)
 	}
 	batch.Body = sm.AppendCommand(batch.Body, db, args)
-	expect(batch, done)
+	addRequestOp(batch, done)
 	w.Batcher.Done()
 }
 
@@ -62,38 +62,38 @@ func (w *Writer) SubmitFor(client string, db uint32, args [][]byte, done Decided
 func (w *Writer) SubmitEncoded(client string, size int, appendTo func([]byte) []byte, done Decided) {
 	batch := w.Batcher.OpenFor(size)
 	if client != "" {
-		w.credit(batch, client)
+		w.appendClientName(batch, client)
 	}
 	batch.Body = appendTo(batch.Body)
-	expect(batch, done)
+	addRequestOp(batch, done)
 	w.Done(batch, nil)
 }
 
-// expect adds the op for the request that was just appended to a batch.
-func expect(batch *Batch, done Decided) {
+// addRequestOp adds the op for the request that was just appended to a batch.
+func addRequestOp(batch *Batch, done Decided) {
 	batch.Requests++
 	batch.Local.Ops = append(batch.Local.Ops, sm.LocalOp{Kind: sm.OpRequest, Owner: done, Proto: resp.RESP2})
 }
 
-// credit appends a client's name to a batch, for the request that is appended next.
-func (w *Writer) credit(batch *Batch, client string) {
-	if w.NamesClients() {
-		batch.Body = batch.Local.Credit(batch.Body, client)
+// appendClientName appends a client's name to a batch, for the request that is appended next.
+func (w *Writer) appendClientName(batch *Batch, client string) {
+	if w.LogsClientNames() {
+		batch.Body = batch.Local.SwitchClient(batch.Body, client)
 	}
 }
 
-// NamesClients reports whether log entries may contain the names of clients. They may as soon as all members can read such entries.
-func (w *Writer) NamesClients() bool {
+// LogsClientNames reports whether log entries may contain the names of clients. They may as soon as all members can read such entries.
+func (w *Writer) LogsClientNames() bool {
 	return w.machine.Semantics() >= uint64(keyspace.SemanticsOfOrigins)
 }
 
-// Await is Submit for goroutines that may block: never for a loop.
+// Await is Submit for goroutines that may block. An event loop must not call it.
 func (w *Writer) Await(db uint32, args ...[]byte) error {
 	result := make(chan error, 1)
 	w.Submit(db, args, func(reply []byte, failed bool) {
 		switch {
 		case failed:
-			result <- undecided(reply)
+			result <- undecidedError(reply)
 		case len(reply) > 0 && reply[0] == '-':
 			result <- errors.New(string(reply[1:]))
 		default:
@@ -103,7 +103,7 @@ func (w *Writer) Await(db uint32, args ...[]byte) error {
 	return <-result
 }
 
-// Tick moves log time to this node's estimate.
+// Tick advances log time to this node's estimate.
 func (w *Writer) Tick() error { return w.Await(0, []byte(command.Tick)) }
 
 // Ask submits a request and returns its reply, which must be a single line. It blocks, so a loop must not call it.
@@ -117,7 +117,7 @@ func (w *Writer) Ask(args [][]byte) (string, error) {
 		text := strings.TrimSpace(string(reply))
 		switch {
 		case failed:
-			result <- answer{"", undecided(reply)}
+			result <- answer{"", undecidedError(reply)}
 		case strings.HasPrefix(text, "-"):
 			result <- answer{"", errors.New(strings.TrimPrefix(text, "-ERR "))}
 		default:

@@ -6,22 +6,19 @@ import (
 	"strings"
 )
 
-// Review checks the configuration before it changes. It returns the name of a directive that it refuses, and the reason. Changed holds the names of
-// the directives that differ, in the order given. A review that refuses undoes its own preparations.
+// Review checks a configuration before it takes effect. changed lists the directives that differ, in the order given. To refuse the change, it undoes its own preparations and returns the offending directive and the reason.
 type Review func(next *View, changed []string) (culprit string, err error)
 
-// Subscribe has f called after every successful change, on the goroutine that made the change, with the names of the changed directives. Calls do not
-// overlap. F must not call Change, ChangeAs or Rewrite.
+// Subscribe registers f to be called after every successful change, on the goroutine that made the change, with the names of the changed directives. Calls do not overlap. f must not call Change, ChangeAs or Rewrite.
 func (s *Set) Subscribe(f func(changed []string)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.subscribers = append(s.subscribers, f)
 }
 
-// Change is CONFIG SET by the node itself, which may change protected directives. It applies all pairs of name and value, or none. Checks are called
-// with each directive that changes and its canonical value. The text of the error is Redis', without the ERR in front.
+// Change is CONFIG SET by the node itself, which may change protected directives. It applies all pairs of name and value, or none. Each check is called with each changed directive and its canonical value. The error has Redis' text, without the ERR prefix.
 func (s *Set) Change(pairs [][2]string, checks ...func(name, value string) error) error {
-	return s.change(anyone, pairs, func(next *View, changed []string) (string, error) {
+	return s.change(byNode, pairs, func(next *View, changed []string) (string, error) {
 		for _, name := range changed {
 			for _, check := range checks {
 				if err := check(name, next.String(name)); err != nil {
@@ -33,28 +30,26 @@ func (s *Set) Change(pairs [][2]string, checks ...func(name, value string) error
 	})
 }
 
-// Adopt is Change for the values that the cluster has agreed on, at start. It changes immutable directives too.
-func (s *Set) Adopt(pairs [][2]string) error { return s.change(theLog, pairs, nil) }
+// Adopt is Change for the group's replicated values, at startup. It also changes immutable directives.
+func (s *Set) Adopt(pairs [][2]string) error { return s.change(byLog, pairs, nil) }
 
-// ChangeAs is Change on behalf of a client: enable-protected-configs decides about protected directives. Local tells that the
-// client comes over loopback or a unix socket. Review may be nil.
+// ChangeAs is Change on behalf of a client: enable-protected-configs decides whether protected directives may change. local is true for a client on the loopback interface or a unix socket. review may be nil.
 func (s *Set) ChangeAs(local bool, pairs [][2]string, review Review) error {
-	return s.change(client(local), pairs, review)
+	return s.change(clientRequester(local), pairs, review)
 }
 
-// Check is ChangeAs without the change: it returns the pairs that would change anything, with canonical names and values, so that
-// those of Scope Cluster can travel through the log first.
+// Check is a dry run of ChangeAs. It returns the pairs that would change something, with canonical names and values, so that those with the scope Cluster can go through the log first.
 func (s *Set) Check(local bool, pairs [][2]string) ([][2]string, error) {
 	return s.CheckWith(local, pairs, nil)
 }
 
-// CheckWith is Check that also asks the review, so it refuses all that ChangeAs would refuse now.
+// CheckWith is Check that also calls review, so it refuses everything that ChangeAs would refuse now.
 func (s *Set) CheckWith(local bool, pairs [][2]string, review Review) ([][2]string, error) {
 	if review != nil { // reviews never overlap
 		s.mu.Lock()
 		defer s.mu.Unlock()
 	}
-	next, changed, err := s.reviewed(client(local), pairs, review)
+	next, changed, err := s.validate(clientRequester(local), pairs, review)
 	if err != nil {
 		return nil, err
 	}
@@ -65,10 +60,10 @@ func (s *Set) CheckWith(local bool, pairs [][2]string, review Review) ([][2]stri
 	return canonical, nil
 }
 
-func (s *Set) change(who asker, pairs [][2]string, review Review) error {
+func (s *Set) change(by requester, pairs [][2]string, review Review) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next, changed, err := s.reviewed(who, pairs, review)
+	next, changed, err := s.validate(by, pairs, review)
 	if err != nil {
 		return err
 	}
@@ -81,37 +76,36 @@ func (s *Set) change(who asker, pairs [][2]string, review Review) error {
 	return nil
 }
 
-// reviewed returns the view after pairs and the names that changed, if the table and the review accept them.
-func (s *Set) reviewed(who asker, pairs [][2]string, review Review) (*View, []string, error) {
-	next, changed, err := s.View().with(who, pairs)
+// validate returns the view with pairs applied and the names that changed, if the table and review accept them.
+func (s *Set) validate(by requester, pairs [][2]string, review Review) (*View, []string, error) {
+	next, changed, err := s.View().withChanges(by, pairs)
 	if err == nil && review != nil {
 		if culprit, err := review(next, changed); err != nil {
-			return nil, nil, refused(culprit, err.Error())
+			return nil, nil, setError(culprit, err.Error())
 		}
 	}
 	return next, changed, err
 }
 
-// asker says on whose behalf a directive is changed.
-type asker int
+// requester identifies on whose behalf a directive is changed.
+type requester int
 
 const (
-	anyone asker = iota + 1 // the node itself
-	theLog                  // values that the cluster agreed on before this node started
-	localClient
-	remoteClient
+	byNode requester = iota + 1 // the node itself
+	byLog                       // values that the group replicated before this node started
+	byLocalClient
+	byRemoteClient
 )
 
-func client(local bool) asker {
+func clientRequester(local bool) requester {
 	if local {
-		return localClient
+		return byLocalClient
 	}
-	return remoteClient
+	return byRemoteClient
 }
 
-// with returns the view after pairs, and the names that changed. It checks all names before any value, as Redis does, so a wrong name is reported
-// even behind a wrong value.
-func (v *View) with(who asker, pairs [][2]string) (*View, []string, error) {
+// withChanges returns the view with pairs applied, and the names that changed. Like Redis, it checks all names before any value, so a wrong name is reported even if it comes after a wrong value.
+func (v *View) withChanges(by requester, pairs [][2]string) (*View, []string, error) {
 	rows := make([]int, len(pairs))
 	names := make([]string, len(pairs)) // as in the table: a name and its alias count as two
 	for i, pair := range pairs {
@@ -122,24 +116,24 @@ func (v *View) with(who asker, pairs [][2]string) (*View, []string, error) {
 		}
 		d := &v.catalog.list[row]
 		switch {
-		case who == theLog:
-		case !d.Mutable && !d.Protected, !d.Mutable && v.may(who):
-			return nil, nil, refused(pair[0], "can't set immutable config")
-		case d.Protected && !v.may(who):
-			return nil, nil, refused(pair[0], "can't set protected config")
+		case by == byLog:
+		case !d.Mutable && !d.Protected, !d.Mutable && v.mayChangeProtected(by):
+			return nil, nil, setError(pair[0], "can't set immutable config")
+		case d.Protected && !v.mayChangeProtected(by):
+			return nil, nil, setError(pair[0], "can't set protected config")
 		}
 		rows[i], names[i] = row, lowerASCII(pair[0])
 		if slices.Contains(names[:i], names[i]) {
-			return nil, nil, refused(pair[0], "duplicate parameter")
+			return nil, nil, setError(pair[0], "duplicate parameter")
 		}
 	}
 	next := &View{catalog: v.catalog, values: slices.Clone(v.values)}
 	var changed []string
 	for i, row := range rows {
 		d := &v.catalog.list[row]
-		parsed, err := d.parse(d.splitValue(pairs[i][1]), d.base(next.values[row]))
+		parsed, err := d.parse(d.splitValue(pairs[i][1]), d.baseValue(next.values[row]))
 		if err != nil {
-			return nil, nil, refused(names[i], err.Error())
+			return nil, nil, setError(names[i], err.Error())
 		}
 		if (d.Volatile || parsed != next.values[row]) && !slices.Contains(changed, d.Name) {
 			changed = append(changed, d.Name)
@@ -149,14 +143,14 @@ func (v *View) with(who asker, pairs [][2]string) (*View, []string, error) {
 	return next, changed, nil
 }
 
-func (v *View) may(who asker) bool {
-	return who == anyone || v.Allows("enable-protected-configs", who == localClient)
+func (v *View) mayChangeProtected(by requester) bool {
+	return by == byNode || v.Allows("enable-protected-configs", by == byLocalClient)
 }
 
 // splitValue splits at every single space, and ignores quotes, as Redis does.
 func (d *Directive) splitValue(text string) []string {
 	switch {
-	case !d.Kind.words():
+	case !d.Kind.isMultiword():
 		return []string{text}
 	case text == "":
 		return nil
@@ -164,14 +158,14 @@ func (d *Directive) splitValue(text string) []string {
 	return strings.Split(text, " ")
 }
 
-// base is what CONFIG SET starts from: save replaces its points, client-output-buffer-limit keeps the classes not named.
-func (d *Directive) base(old value) value {
+// baseValue returns the value that CONFIG SET modifies: save replaces all points, while client-output-buffer-limit keeps the classes that are not named.
+func (d *Directive) baseValue(old value) value {
 	if d.Kind == SavePoints {
 		return value{}
 	}
 	return old
 }
 
-func refused(name, reason string) error {
+func setError(name, reason string) error {
 	return fmt.Errorf("CONFIG SET failed (possibly related to argument '%s') - %s", name, reason)
 }

@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-func TestChangeTellsSubscribers(t *testing.T) {
+func TestChangeNotifiesSubscribers(t *testing.T) {
 	s := Default()
-	var told [][]string
-	s.Subscribe(func(changed []string) { told = append(told, append(changed, s.String("timeout"))) })
+	var known [][]string
+	s.Subscribe(func(changed []string) { known = append(known, append(changed, s.String("timeout"))) })
 	for _, pairs := range [][][2]string{
 		{{"timeout", "5"}, {"lua-time-limit", "7"}, {"port", "6379"}}, // port does not change
 		{{"timeout", "5"}},
@@ -22,7 +22,7 @@ func TestChangeTellsSubscribers(t *testing.T) {
 	} {
 		s.Change(pairs)
 	}
-	if got, want := fmt.Sprint(told), "[[timeout busy-reply-threshold 5] [tls-cert-file 5]]"; got != want {
+	if got, want := fmt.Sprint(known), "[[timeout busy-reply-threshold 5] [tls-cert-file 5]]"; got != want {
 		t.Errorf("subscribers were told %s, want %s", got, want)
 	}
 }
@@ -76,7 +76,7 @@ func TestProtectedDirectives(t *testing.T) {
 	}
 }
 
-func TestReviewSeesTheWhole(t *testing.T) {
+func TestReviewSeesAllChanges(t *testing.T) {
 	s := Default()
 	err := s.ChangeAs(false, [][2]string{{"tls-cert-file", "c"}, {"tls-key-file", "k"}}, func(next *View, changed []string) (string, error) {
 		return changed[1], errors.New(next.String("tls-cert-file") + next.String("tls-key-file") + s.String("tls-cert-file"))
@@ -86,7 +86,7 @@ func TestReviewSeesTheWhole(t *testing.T) {
 	}
 }
 
-func TestCheckIsDry(t *testing.T) {
+func TestCheckChangesNothing(t *testing.T) {
 	s := Default()
 	got, err := s.Check(false, [][2]string{{"HISTORY-max-age", "2m"}, {"maxmemory", "1kb"}, {"hz", "10"}})
 	if err != nil {

@@ -1,5 +1,4 @@
-// Package conf knows every directive of the server. One table of directives leads to everything else: the syntax of redis.conf, command-line options,
-// CONFIG GET, SET and REWRITE, notices at start, and docs/configuration.md.
+// Package conf defines every directive of the server. Everything else is derived from one table of directives: the syntax of redis.conf, command-line options, CONFIG GET, SET and REWRITE, notices at startup, and docs/configuration.md.
 //
 // A new directive is one literal in one of the table_*.go files.
 package conf
@@ -18,8 +17,8 @@ const (
 	String                       // any bytes
 	Enum                         // one of Values
 	Flags                        // words: a combination of Values
-	SavePoints                   // words: pairs of seconds and changes; lines of a file add up
-	OutputLimits                 // words: class, hard limit, soft limit, soft seconds; classes not named keep theirs
+	SavePoints                   // words: pairs of seconds and changes; several lines of a file accumulate
+	OutputLimits                 // words: class, hard limit, soft limit, soft seconds; classes that are not named keep their limits
 	OOMScores                    // words: three adjustments of the kernel's OOM score
 	KeyEvents                    // the classes of keyspace notifications, a set of letters
 	Addresses                    // words: addresses to listen on
@@ -28,8 +27,8 @@ const (
 	Path                         // a directory, made absolute when the process starts
 )
 
-// words tells whether the value is several arguments in a file.
-func (k Kind) words() bool {
+// isMultiword reports whether the value is several arguments in a file.
+func (k Kind) isMultiword() bool {
 	switch k {
 	case Flags, SavePoints, OutputLimits, OOMScores, Addresses, HostPort, Percentiles:
 		return true
@@ -37,7 +36,7 @@ func (k Kind) words() bool {
 	return false
 }
 
-// Scope tells whether nodes may have different values.
+// Scope says whether nodes may have different values.
 type Scope int
 
 // The scopes.
@@ -46,19 +45,19 @@ const (
 	Cluster                  // all nodes agree: a change goes through the log, a mismatch at join is refused
 )
 
-// Meaning tells whether a value changes anything.
+// Meaning says whether a value has any effect.
 type Meaning int
 
 // The meanings.
 const (
 	Active             Meaning = iota + 1 // the server acts on it
-	AcceptedWithNotice                    // kept and shown as Redis does, without effect; Directive.Why says why
+	AcceptedWithNotice                    // stored and shown as Redis does, but without effect; Directive.Why has the reason
 )
 
-// Directive is one row of the table. A value of Redis' has Redis' name, kind, bounds and default, unless its Summary says otherwise.
+// Directive is one row of the table. A directive of Redis has Redis' name, kind, bounds and default, unless its Summary says otherwise.
 type Directive struct {
 	Name    string
-	Aliases []string // older names, shown by CONFIG GET beside Name
+	Aliases []string // older names, which CONFIG GET shows in addition to Name
 	Section string   // the heading in the documentation
 	Kind    Kind
 	Default string   // as it would be written in a file
@@ -66,7 +65,7 @@ type Directive struct {
 	Max     int64    // with Min both zero: any 64-bit pattern, shown unsigned
 	Values  []string // of Enum and Flags, in the order error messages list them
 
-	// A number is brought between Min and Max where these are not zero, instead of being refused.
+	// If clampMax is not zero, a number outside clampMin and clampMax is clamped instead of refused.
 	clampMin, clampMax int64
 	orZero             bool // 0 is allowed too, though it is below Min
 
@@ -82,10 +81,10 @@ type Directive struct {
 	Summary string // what an Active directive does: a sentence
 	Why     string // why an AcceptedWithNotice directive does nothing: a sentence
 
-	valid func(value string) error // a further check of a String or Flags value
+	validate func(value string) error // a further check of a String or Flags value
 }
 
-// Directives returns the table in the order of the documentation. The slice is the caller's; what its elements point to is not.
+// Directives returns the table in the order of the documentation. The caller may modify the slice, but not what its elements point to.
 func Directives() []Directive {
 	var all []Directive
 	for _, section := range sections() {

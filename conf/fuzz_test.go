@@ -146,7 +146,7 @@ func FuzzLoad(f *testing.F) {
 			return
 		}
 		for _, old := range []string{"", text} {
-			file := rewritten(old, s.View())
+			file := rewriteText(old, s.View())
 			again, _, err := Load([]string{"-"}, strings.NewReader(file))
 			if err != nil {
 				t.Fatalf("%q is rewritten as %q: %v", text, file, err)
@@ -154,7 +154,7 @@ func FuzzLoad(f *testing.F) {
 			if got, want := again.Get([]byte("*")), s.Get([]byte("*")); !slices.Equal(got, want) {
 				t.Fatalf("%q is rewritten as %q, which says %q, not %q", text, file, deviations(again.View()), deviations(s.View()))
 			}
-			if once := rewritten(file, again.View()); once != file {
+			if once := rewriteText(file, again.View()); once != file {
 				t.Fatalf("a second rewrite turns %q into %q", file, once)
 			}
 		}
@@ -172,7 +172,7 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// includes tells whether a line of the text names another file, however it is quoted.
+// includes reports whether a line of the text includes another file, however it is quoted.
 func includes(text string) bool {
 	for _, line := range strings.Split(text, "\n") {
 		words, _ := SplitArgs(strings.Trim(line, " \t\r\n"))

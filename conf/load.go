@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	includeDepthMax = 16       // files that include files; beyond it they include each other
+	includeDepthMax = 16       // nesting of include; anything deeper is taken for a cycle
 	fileBytesMax    = 16 << 20 // of one file, or of standard input; a configuration is a few kilobytes
 )
 
@@ -26,7 +26,7 @@ var (
 	errFileTooLarge   = fmt.Errorf("the configuration is larger than %d bytes", fileBytesMax)
 )
 
-// Notice tells that a directive was given that has no effect.
+// Notice reports a directive that was given but has no effect.
 type Notice struct {
 	Directive string
 	Text      string // a sentence for the log
@@ -45,7 +45,7 @@ func (r Rename) Error(reason string) error {
 	return &r.at
 }
 
-// FileError refuses a line of the configuration. Options of the command line count as lines of the file: they follow its end after an empty line.
+// FileError reports an invalid line of the configuration. Command-line options count as lines of the file: they follow its end, after an empty line.
 type FileError struct {
 	File   string // of an included file, else empty
 	Line   int    // from 1
@@ -53,7 +53,7 @@ type FileError struct {
 	Reason string
 }
 
-// Error has Redis' layout, so that what looks for it in Redis' output finds it here.
+// Error uses Redis' layout, so that scripts which search Redis' output for it keep working.
 func (e *FileError) Error() string {
 	file := e.File
 	if file != "" {
@@ -63,30 +63,29 @@ func (e *FileError) Error() string {
 		file, e.Line, e.Text, e.Reason)
 }
 
-// Load reads the configuration of a process from the arguments behind its name, as redis-server reads them:
+// Load reads the configuration from the arguments after the program's name, as redis-server does:
 //
 //	redoubt                                    defaults
-//	redoubt a.conf --port 7000 --bind 1.2 ::1  a file, then options, which win
-//	redoubt --port 7000 -                      standard input in place of a file, or behind one
-//	redoubt "--port 7000" --save 60 1 --save   name and value in one argument; --save without a value is --save ""
+//	redoubt a.conf --port 7000 --bind 1.2 ::1  a file, then options, which override it
+//	redoubt --port 7000 -                      standard input instead of a file, or after one
+//	redoubt "--port 7000" --save 60 1 --save   name and value in one argument; a bare --save is --save ""
 //
-// A value may itself start with dashes, if it is the first of its option. Stdin is read only if asked for. The error is ready to
-// print. The notices are in the order in which the directives were first given, one each.
+// The first value of an option may itself start with dashes. stdin is read only if the arguments ask for it. The error is ready to print. There is at most one notice per directive, in the order in which the directives first appear.
 func Load(args []string, stdin io.Reader) (*Set, []Notice, error) { return LoadOver(nil, args, stdin) }
 
-// LoadOver is Load with other defaults. They are options as on a command line, and both the file and the options of args win over them.
+// LoadOver is Load with other defaults, given as command-line options. Both the file and the options in args override them.
 func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) {
 	line := parseArgs(args)
 	s := Default()
 	l := loader{set: s, view: s.View(), noticed: make(map[string]bool)}
-	below := parseArgs(defaults)
-	if below.file != "" || below.stdin {
+	defaultArgs := parseArgs(defaults)
+	if defaultArgs.file != "" || defaultArgs.stdin {
 		return nil, nil, errors.New("defaults are options such as --dir /data, and no file")
 	}
-	if err := l.load(FileError{}, below.options, 0); err != nil {
+	if err := l.load(FileError{}, defaultArgs.options, 0); err != nil {
 		return nil, nil, err
 	}
-	l.saves = false
+	l.sawSave = false
 	var text strings.Builder
 	if line.file != "" {
 		abs, err := filepath.Abs(line.file)
@@ -113,26 +112,25 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 	if err := l.load(FileError{}, text.String(), 0); err != nil {
 		return nil, nil, err
 	}
-	if l.moduleConfig != nil && !l.modules {
+	if l.moduleConfig != nil && !l.sawLoadModule {
 		return nil, nil, l.moduleConfig
 	}
 	if line.file != "" || line.stdin {
-		l.listenAsRedis()
+		l.defaultBindToAll()
 	}
 	return s, l.notices, l.absolutePaths()
 }
 
-// everywhere is the value of bind that redis-server uses if none is given.
-const everywhere = "* -::*"
+// allAddresses is the value of bind that redis-server uses if none is given.
+const allAddresses = "* -::*"
 
-// listenAsRedis makes a file without bind mean what it means for redis-server: all addresses. Such files are written for containers, where the
-// loopback alone would be out of reach. Protected mode still keeps other machines out while there is no password.
-func (l *loader) listenAsRedis() {
+// defaultBindToAll makes a file without bind listen on all addresses, as redis-server does. Such files are written for containers, whose loopback interface clients cannot reach. Protected mode still refuses other machines while there is no password.
+func (l *loader) defaultBindToAll() {
 	i := l.view.catalog.index["bind"]
 	if l.set.Given("bind") {
 		return
 	}
-	l.view.values[i] = value{text: everywhere}
+	l.view.values[i] = value{text: allAddresses}
 	l.notices = append(l.notices, Notice{Directive: "bind", Text: "The configuration has no bind, so clients are served on all addresses, as by redis-server"})
 }
 
@@ -203,12 +201,12 @@ func readFiles(path string) ([]namedText, error) {
 	for _, path := range paths {
 		f, err := os.Open(path)
 		if err != nil {
-			return nil, fmt.Errorf("Fatal error, can't open config file '%s': %s", path, reasonOf(err))
+			return nil, fmt.Errorf("Fatal error, can't open config file '%s': %s", path, systemErrorText(err))
 		}
 		text, err := readLimited(f)
 		f.Close()
 		if err != nil {
-			return nil, fmt.Errorf("Fatal error, can't read config file '%s': %s", path, reasonOf(err))
+			return nil, fmt.Errorf("Fatal error, can't read config file '%s': %s", path, systemErrorText(err))
 		}
 		files = append(files, namedText{path, text})
 	}
@@ -226,8 +224,8 @@ func readLimited(r io.Reader) (string, error) {
 	return asUTF8(text)
 }
 
-// reasonOf writes an error of the system as C does: without operation and path, and capitalised.
-func reasonOf(err error) string {
+// systemErrorText formats a system error as C does: capitalised, and without operation and path.
+func systemErrorText(err error) string {
 	text := err.Error()
 	var number syscall.Errno
 	if errors.As(err, &number) {
@@ -236,18 +234,18 @@ func reasonOf(err error) string {
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// loader turns lines into values. It owns the view of a Set that nobody else has yet.
+// loader parses lines into values. It modifies the view of a Set that is not shared yet.
 type loader struct {
-	set          *Set
-	view         *View
-	notices      []Notice
-	noticed      map[string]bool
-	saves        bool       // a save line was read; the first replaces the default
-	modules      bool       // a loadmodule line was read
-	moduleConfig *FileError // the first directive of a module
+	set           *Set
+	view          *View
+	notices       []Notice
+	noticed       map[string]bool
+	sawSave       bool       // a save line was read; the first replaces the default
+	sawLoadModule bool       // a loadmodule line was read
+	moduleConfig  *FileError // the first directive of a module
 }
 
-// load reads all lines of a text. At holds the name of the file.
+// load reads all lines of a text. at has the name of the file.
 func (l *loader) load(at FileError, text string, depth int) error {
 	for line := range strings.SplitSeq(text, "\n") {
 		at.Line++
@@ -281,7 +279,7 @@ func (includeError) Is(target error) bool { return target == errInclude }
 
 func (l *loader) directive(at FileError, name string, args []string, depth int) error {
 	if i, ok := l.view.catalog.find(name); ok {
-		return l.value(i, args)
+		return l.setValue(i, args)
 	}
 	switch {
 	case name == "include" && len(args) == 1:
@@ -291,7 +289,7 @@ func (l *loader) directive(at FileError, name string, args []string, depth int) 
 	case name == "user" && len(args) >= 1:
 		l.set.users = append(l.set.users, args)
 	case name == "loadmodule" && len(args) >= 1:
-		l.modules = true
+		l.sawLoadModule = true
 		l.notice(name, "Modules cannot be loaded; their commands stay unknown.")
 	case strings.Contains(name, "."):
 		if len(args) == 0 {
@@ -306,11 +304,11 @@ func (l *loader) directive(at FileError, name string, args []string, depth int) 
 	case slices.Contains(deprecatedNames(), name) && len(args) == 1:
 		l.notice(name, "Redis itself ignores it.")
 	default:
-		other, known := laterDirectives()[name]
+		other, known := foreignDirectives()[name]
 		if !known || len(args) != 1 {
 			return errBadDirective
 		}
-		if args[0] != other.usual {
+		if args[0] != other.defaultValue {
 			l.notice(name, other.why)
 		}
 	}
@@ -322,10 +320,10 @@ func deprecatedNames() []string {
 	return []string{"list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands"}
 }
 
-// value reads the arguments of the directive at index i of the catalog.
-func (l *loader) value(i int, args []string) error {
+// setValue reads the arguments of the directive at index i of the catalog.
+func (l *loader) setValue(i int, args []string) error {
 	d := &l.view.catalog.list[i]
-	if d.Kind.words() && len(args) == 1 && args[0] != "" {
+	if d.Kind.isMultiword() && len(args) == 1 && args[0] != "" {
 		words, err := SplitArgs(args[0])
 		if err != nil {
 			return err
@@ -333,8 +331,8 @@ func (l *loader) value(i int, args []string) error {
 		args = words
 	}
 	old := l.view.values[i]
-	if d.Kind == SavePoints && !l.saves {
-		old, l.saves = value{}, true
+	if d.Kind == SavePoints && !l.sawSave {
+		old, l.sawSave = value{}, true
 	}
 	v, err := d.parse(args, old)
 	if err != nil {
@@ -345,7 +343,7 @@ func (l *loader) value(i int, args []string) error {
 	if d.Meaning != AcceptedWithNotice {
 		return nil
 	}
-	if usual, err := d.parseText(d.Default); err != nil || v != usual { // files often name all directives, so a default value gives no notice
+	if defaultValue, err := d.parseText(d.Default); err != nil || v != defaultValue { // files often name all directives, so a default value gives no notice
 		l.notice(d.Name, d.Why)
 	}
 	return nil
@@ -374,7 +372,7 @@ func (l *loader) include(path string, depth int) error {
 	return nil
 }
 
-// absolutePaths resolves relative directories against the working directory of the start.
+// absolutePaths resolves relative directories against the current working directory.
 func (l *loader) absolutePaths() error {
 	for i, d := range l.view.catalog.list {
 		if d.Kind == Path {

@@ -20,7 +20,7 @@ var (
 // memoryDigitsMax is the longest run of digits Redis reads as a number of bytes.
 const memoryDigitsMax = 127
 
-// parseInteger reads a number as Redis' strict reader does: no blanks, no plus sign, no leading zeros.
+// parseInteger parses a number as strictly as Redis does: no blanks, no plus sign, no leading zeros.
 func parseInteger(s string) (int64, bool) {
 	digits := strings.TrimPrefix(s, "-")
 	if digits == "" || (digits[0] == '0' && s != "0") || digits[0] < '0' || digits[0] > '9' {
@@ -30,9 +30,9 @@ func parseInteger(s string) (int64, bool) {
 	return n, err == nil
 }
 
-// parseC reads a number as strtoll does, for directives where Redis does: leading blanks and a sign are allowed, an empty text is zero, and a number
+// parseStrtoll reads a number as strtoll does, for directives where Redis does: leading blanks and a sign are allowed, an empty text is zero, and a number
 // that is too large becomes the largest.
-func parseC(s string, base int) (int64, bool) {
+func parseStrtoll(s string, base int) (int64, bool) {
 	s = strings.TrimLeft(s, " \t\n\v\f\r")
 	if s == "" {
 		return 0, true

@@ -18,7 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
-// redis is a real redis-server, the judge of texts and defaults.
+// redis is a real redis-server, the reference for texts and defaults.
 type redis struct {
 	t    *testing.T
 	conn net.Conn

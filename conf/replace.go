@@ -5,23 +5,21 @@ import (
 	"path/filepath"
 )
 
-// replaceFile writes text beside path and moves it there, so that a crash leaves the old file or the new one. An existing file
-// keeps its permissions, a new one is the owner's alone: it may hold a password.
+// replaceFile writes text to a temporary file and renames that to path, so that a crash leaves either the old file or the new one. An existing file keeps its permissions. A new one is readable only by its owner, since it may contain a password.
 //
-// A file cannot be replaced if it is mounted by itself, as containers do, or if the process may not write to its folder.
-// Then its content is overwritten.
+// A file cannot be replaced if it is a mount point, as in containers, or if the process may not write to its folder. In that case it is overwritten in place.
 func replaceFile(path, text string) error {
-	err := moveThere(path, text)
+	err := writeAndRename(path, text)
 	if err == nil {
 		return nil
 	}
-	if _, there := os.Stat(path); there != nil || overwrite(path, text) != nil {
+	if _, statErr := os.Stat(path); statErr != nil || overwrite(path, text) != nil {
 		return err
 	}
 	return nil
 }
 
-func moveThere(path, text string) (err error) {
+func writeAndRename(path, text string) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".rewrite-*")
 	if err != nil {
 		return err
@@ -52,7 +50,7 @@ func moveThere(path, text string) (err error) {
 	return syncDir(filepath.Dir(path))
 }
 
-// overwrite writes the new text before it cuts off what is left of the old one: if the disk is full, the end of the old text is still there.
+// overwrite writes the new text before it truncates the file, so that the end of the old text survives a full disk.
 func overwrite(path, text string) (err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {

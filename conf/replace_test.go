@@ -8,8 +8,8 @@ import (
 	"unicode/utf16"
 )
 
-// changed loads a file, changes a value and rewrites the file.
-func changed(t *testing.T, path string) {
+// changeAndRewrite loads a file, changes a value and rewrites the file.
+func changeAndRewrite(t *testing.T, path string) {
 	t.Helper()
 	s, _, err := Load([]string{path}, nil)
 	if err != nil {
@@ -44,7 +44,7 @@ func TestRewriteKeepsLink(t *testing.T) {
 	if err := os.Symlink(file, link); err != nil {
 		t.Fatal(err)
 	}
-	changed(t, link)
+	changeAndRewrite(t, link)
 	if info, err := os.Lstat(link); err != nil || info.Mode()&os.ModeSymlink == 0 {
 		t.Errorf("the link is a file now: %v, %v", info.Mode(), err)
 	}
@@ -89,7 +89,7 @@ func TestFilesOfEditors(t *testing.T) {
 		if port, password := s.Int("port"), s.String("requirepass"); port != 7000 || password != "gr\u00fc\u00df\U0001f511" {
 			t.Errorf("%s: port %d, requirepass %q", name, port, password)
 		}
-		changed(t, path)
+		changeAndRewrite(t, path)
 	}
 	path := filepath.Join(t.TempDir(), "redis.conf")
 	write(t, path, "\xff\xfep\x00o")
@@ -98,12 +98,12 @@ func TestFilesOfEditors(t *testing.T) {
 	}
 }
 
-// TestRewriteKeepsLaterDirectives: the file may go back to the server that knows them.
+// TestRewriteKeepsLaterDirectives: the file must still work with the server that knows them.
 func TestRewriteKeepsLaterDirectives(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "redis.conf")
 	lines := "log-format legacy\nevents-per-io-thread 4\n"
 	write(t, path, lines+"maxclients 10\n")
-	changed(t, path)
+	changeAndRewrite(t, path)
 	if b, _ := os.ReadFile(path); !strings.HasPrefix(string(b), lines) {
 		t.Errorf("the file says %q, want %q in front", b, lines)
 	}

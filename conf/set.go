@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// raftPortOffset is the distance of Redis' cluster bus from the client port, kept for Raft.
+// raftPortOffset is the offset of Redis' cluster bus from the client port. The Raft port uses the same one.
 const raftPortOffset = 10000
 
 // Set is the configuration of one node. Any goroutine may read it at any time; a reader sees all of a change or nothing of it.
@@ -33,7 +33,7 @@ type Set struct {
 // A lookup costs a hash of the name. A loop that runs per command reads its values once per change, by Subscribe.
 type View struct {
 	catalog *catalog
-	values  []value // as catalog.list
+	values  []value // indexed like catalog.list
 }
 
 // Default returns the configuration of a node without options or a file.
@@ -55,7 +55,7 @@ func Default() *Set {
 
 // parseText reads a default.
 func (d *Directive) parseText(text string) (value, error) {
-	if d.Kind.words() {
+	if d.Kind.isMultiword() {
 		return d.parse(strings.Fields(text), value{})
 	}
 	if text == "" && d.Unset {
@@ -76,7 +76,7 @@ func newCatalog() *catalog {
 		}
 	}
 	slices.Sort(c.sorted)
-	for other, ours := range otherNames() {
+	for other, ours := range foreignAliases() {
 		c.index[other] = c.index[ours]
 	}
 	return c
@@ -88,14 +88,13 @@ func (s *Set) View() *View { return s.view.Load() }
 // File returns the absolute path of the configuration file, or an empty string.
 func (s *Set) File() string { return s.file }
 
-// Renames returns the rename-command directives, in order. The caller checks whether such commands exist; Rename.Error makes the message that stops
-// the start.
+// Renames returns the rename-command directives, in order. The caller checks whether the commands exist, and fails startup with Rename.Error if not.
 func (s *Set) Renames() []Rename { return slices.Clone(s.renames) }
 
-// Given tells whether the start named a directive, in a file or on the command line. It matters where Redis' default is another than ours.
+// Given reports whether a directive was set at startup, in a file or on the command line. That matters where Redis has a different default.
 func (s *Set) Given(name string) bool { return s.given[name] }
 
-// Users returns the words behind each user directive, in order.
+// Users returns the arguments of each user directive, in order.
 func (s *Set) Users() [][]string { return slices.Clone(s.users) }
 
 // Bool reads a Bool. See View.
@@ -116,7 +115,7 @@ func (s *Set) List(name string) []string { return s.View().List(name) }
 // Get is CONFIG GET. See View.
 func (s *Set) Get(patterns ...[]byte) [][2]string { return s.View().Get(patterns...) }
 
-// Allows judges a protected action. See View.
+// Allows reports whether a protected action is allowed. See View.
 func (s *Set) Allows(name string, local bool) bool { return s.View().Allows(name, local) }
 
 // Lookup finds a directive by name. See View.
@@ -173,8 +172,7 @@ func (v *View) KeyEvents() string {
 	return eventLetters(v.read("notify-keyspace-events", KeyEvents).num)
 }
 
-// Canonical reads a value of any kind as text that means all of it: CONFIG GET shows notify-keyspace-events as A whether or
-// not n is among its classes.
+// Canonical returns a value of any kind as text, without loss. It differs from String for notify-keyspace-events, which CONFIG GET shows as A whether or not the class n is set.
 func (v *View) Canonical(name string) string {
 	if d, ok := v.Lookup(name); ok && d.Kind == KeyEvents {
 		return v.KeyEvents()
@@ -205,8 +203,7 @@ func (v *View) Lookup(name string) (Directive, bool) {
 	return v.catalog.list[i], true
 }
 
-// Allows judges an action guarded by name, one of enable-protected-configs, enable-debug-command and enable-module-command.
-// Local tells that the client comes over loopback or a unix socket.
+// Allows reports whether the action guarded by name is allowed. name is enable-protected-configs, enable-debug-command or enable-module-command. local is true for a client on the loopback interface or a unix socket.
 func (v *View) Allows(name string, local bool) bool {
 	switch v.read(name, Enum).text {
 	case "yes":
@@ -236,8 +233,7 @@ func (v *View) RaftPort() int64 {
 	return port + raftPortOffset
 }
 
-// Get is CONFIG GET: the directives that match any of the patterns, each once, with their values. A pattern without *, ? and [
-// is a name; it is answered in the asker's spelling and finds hidden directives too. The order is that of the names.
+// Get implements CONFIG GET. It returns the directives that match any of the patterns, each once, with their values, sorted by name. A pattern without *, ? and [ is a name: it is returned as the caller spelled it, and also finds hidden directives.
 func (v *View) Get(patterns ...[]byte) [][2]string {
 	var found [][2]string
 	seen := make(map[string]bool)

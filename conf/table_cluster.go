@@ -29,7 +29,7 @@ func clusterDirectives() []Directive {
 		{Name: "cluster-link-sendbuf-limit", Kind: Memory, Default: "0", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster},
 		{Name: "cluster-announce-ip", Kind: String, Unset: true, Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Address or name at which other members and clients reach this node. If it is not set, that is the address of `raft-bind` or `bind`."},
-		{Name: "cluster-announce-hostname", Kind: String, Unset: true, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster, valid: validHostname},
+		{Name: "cluster-announce-hostname", Kind: String, Unset: true, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster, validate: validHostname},
 		{Name: "cluster-announce-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Client port that this node announces to others; 0 is `port`."},
 		{Name: "cluster-announce-tls-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster},

@@ -16,7 +16,7 @@ const (
 func generalDirectives() []Directive {
 	return []Directive{
 		{Name: "dir", Kind: Path, Default: "./redoubt-data", Scope: Node, Protected: true, Meaning: Active,
-			Summary: "Directory of all data. A running node cannot move it, so unlike Redis' it is immutable.", valid: validPath},
+			Summary: "Directory of all data. A running node cannot move it, so unlike Redis' it is immutable.", validate: validPath},
 		{Name: "databases", Kind: Integer, Min: 1, Max: math.MaxInt32, Default: "16", Scope: Cluster, Meaning: Active,
 			Summary: "Number of databases for SELECT."},
 		{Name: "loglevel", Kind: Enum, Values: []string{"debug", "verbose", "notice", "warning"}, Default: "notice", Scope: Node, Mutable: true, Meaning: Active,
@@ -34,7 +34,7 @@ func generalDirectives() []Directive {
 		{Name: "set-proc-title", Kind: Bool, Default: "yes", Scope: Node, Meaning: AcceptedWithNotice,
 			Why: "The process list shows the command line."},
 		{Name: "proc-title-template", Kind: String, Default: "{title} {listen-addr} {server-mode}", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "The process list shows the command line.", valid: validTitleTemplate},
+			Why: "The process list shows the command line.", validate: validTitleTemplate},
 		{Name: "daemonize", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice, Why: whyForeground},
 		{Name: "supervised", Kind: Enum, Values: []string{"upstart", "systemd", "auto", "no"}, Default: "no", Scope: Node, Meaning: Active,
 			Summary: "Service manager of the process. The value has no effect: systemd is told of readiness whenever it asks for that (NOTIFY_SOCKET, as with Type=notify)."},
@@ -44,9 +44,9 @@ func generalDirectives() []Directive {
 		{Name: "syslog-facility", Kind: Enum, Default: "local0", Scope: Node, Meaning: AcceptedWithNotice, Why: whySyslog,
 			Values: []string{"user", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"}},
 		{Name: "shutdown-on-sigint", Kind: Flags, Values: shutdownFlags(), Default: "default", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "Every shutdown is clean and has nothing left to save.", valid: validShutdown},
+			Why: "Every shutdown is clean and has nothing left to save.", validate: validShutdown},
 		{Name: "shutdown-on-sigterm", Kind: Flags, Values: shutdownFlags(), Default: "default", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "Every shutdown is clean and has nothing left to save.", valid: validShutdown},
+			Why: "Every shutdown is clean and has nothing left to save.", validate: validShutdown},
 		{Name: "io-threads-do-reads", Kind: Bool, Default: "no", Scope: Node, Meaning: AcceptedWithNotice,
 			Why: "Every event loop of io-threads reads its own connections."},
 		{Name: "dynamic-hz", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
@@ -92,8 +92,7 @@ func validShutdown(flags string) error {
 	return nil
 }
 
-// validTitleTemplate wants known variables in braces, a doubled brace for a literal one, and a title that is not empty where
-// {title}, {server-mode} and {unixsocket} are.
+// validTitleTemplate accepts known variables in braces, and a doubled brace for a literal one. The title must not be empty when {title}, {server-mode} and {unixsocket} are empty.
 func validTitleTemplate(template string) error {
 	bad := errors.New("template format is invalid or contains unknown variables")
 	var literal strings.Builder

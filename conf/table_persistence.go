@@ -16,7 +16,7 @@ func persistenceDirectives() []Directive {
 	return []Directive{
 		{Name: "save", Kind: SavePoints, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyRDB},
 		{Name: "dbfilename", Kind: String, Default: "dump.rdb", Scope: Node, Mutable: true, Protected: true, Meaning: AcceptedWithNotice, Why: whyRDB,
-			valid: baseName("dbfilename can't be a path, just a filename", "")},
+			validate: baseName("dbfilename can't be a path, just a filename", "")},
 		{Name: "rdbcompression", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyRDB},
 		{Name: "rdbchecksum", Kind: Bool, Default: "yes", Scope: Node, Meaning: AcceptedWithNotice, Why: whyRDB},
 		{Name: "rdb-del-sync-files", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyRDB},
@@ -28,9 +28,9 @@ func persistenceDirectives() []Directive {
 		{Name: "appendonly", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyAOF},
 		{Name: "appendfsync", Kind: Enum, Values: []string{"everysec", "always", "no"}, Default: "always", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyAOF},
 		{Name: "appendfilename", Kind: String, Default: "appendonly.aof", Scope: Node, Meaning: AcceptedWithNotice, Why: whyAOF,
-			valid: baseName("appendfilename can't be a path, just a filename", "appendfilename can't be empty")},
+			validate: baseName("appendfilename can't be a path, just a filename", "appendfilename can't be empty")},
 		{Name: "appenddirname", Kind: String, Default: "appendonlydir", Scope: Node, Meaning: AcceptedWithNotice, Why: whyAOF,
-			valid: baseName("appenddirname can't be a path, just a dirname", "appenddirname can't be empty")},
+			validate: baseName("appenddirname can't be a path, just a dirname", "appenddirname can't be empty")},
 		{Name: "no-appendfsync-on-rewrite", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyAOF},
 		{Name: "auto-aof-rewrite-percentage", Kind: Integer, Max: math.MaxInt32, Default: "100", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyAOF},
 		{Name: "auto-aof-rewrite-min-size", Kind: Memory, Max: math.MaxInt64, Default: "64mb", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyAOF},
@@ -42,7 +42,7 @@ func persistenceDirectives() []Directive {
 	}
 }
 
-// baseName returns a check for file names. A value with a slash gives the error path, and an empty one the error empty, unless that has no text.
+// baseName returns a check for file names. path is the error text for a value with a slash. empty is the error text for an empty value, or "" if that is allowed.
 func baseName(path, empty string) func(string) error {
 	return func(value string) error {
 		switch {

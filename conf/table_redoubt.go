@@ -24,7 +24,7 @@ func redoubtDirectives() []Directive {
 			Summary: "Client ports of all first members as host:port, with commas between them. All members must list the same nodes, themselves included, in any order and by any name. When all are there, one of them forms the cluster and the others join it."},
 		{Name: "node-name", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "A name for people, shown beside the node's id."},
-		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active, valid: validVersion,
+		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active, validate: validVersion,
 			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. It changes no behaviour, and scripts do not see it."},
 		{Name: "heartbeat-interval", Kind: Integer, Min: 10, Max: 5000, Default: "50", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds between two heartbeats of the leader, about a round trip between members. A member uses a new value from its next restart on."},

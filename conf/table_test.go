@@ -114,11 +114,11 @@ func TestDocumentation(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	kept, err := os.ReadFile(path)
+	retained, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if string(kept) != text {
+	if string(retained) != text {
 		t.Error("docs/configuration.md is stale: go test ./conf -run TestDocumentation -args -rewrite")
 	}
 }

@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// RewriteUsers does what Rewrite does, and also replaces the user lines of the file. Each user is given as the words behind "user".
+// RewriteUsers is Rewrite that also replaces the user lines of the file. Each user is given as the arguments of its user directive.
 func (s *Set) RewriteUsers(users [][]string) error { return s.rewrite(users) }
 
 // WriteUsers replaces the file of users, atomically and durably, as Rewrite does with the configuration.
 func (s *Set) WriteUsers(path, text string) error {
 	if err := replaceFile(path, text); err != nil {
-		return fmt.Errorf("write %s: %s", path, reasonOf(err))
+		return fmt.Errorf("write %s: %s", path, systemErrorText(err))
 	}
 	return nil
 }
 
-// putUsers writes the lines of users. If there are none the file keeps its own.
+// putUsers writes the user lines. If users is nil, the file keeps its own.
 func (r *rewriter) putUsers(users [][]string) {
 	if users == nil {
 		return
@@ -31,7 +31,7 @@ func (r *rewriter) putUsers(users [][]string) {
 		}
 		r.put("user", "user "+strings.Join(quoted, " "), true)
 	}
-	for _, spare := range r.reuse["user"] {
+	for _, spare := range r.reusable["user"] {
 		r.lines[spare] = ""
 	}
 }

@@ -36,9 +36,9 @@ var (
 	errPercentBounds = errors.New("latency-tracking-info-percentiles parameters should sit between [0.0,100.0]")
 )
 
-// parse checks words against d. Kinds whose lines add up or leave parts alone start from old.
+// parse parses words as a value of d. Kinds that accumulate, or that change only some parts, start from old.
 func (d *Directive) parse(words []string, old value) (value, error) {
-	if !d.Kind.words() && len(words) != 1 {
+	if !d.Kind.isMultiword() && len(words) != 1 {
 		return value{}, errWordCount
 	}
 	switch d.Kind {
@@ -47,7 +47,7 @@ func (d *Directive) parse(words []string, old value) (value, error) {
 	case Integer, Octal, Memory, MemoryShare, Duration:
 		return d.parseNumber(words[0])
 	case String, Path:
-		return d.checked(value{text: words[0]})
+		return d.validated(value{text: words[0]})
 	case Enum:
 		return d.parseEnum(words[0])
 	case Flags:
@@ -70,11 +70,11 @@ func (d *Directive) parse(words []string, old value) (value, error) {
 	panic(fmt.Sprintf("conf: directive %s has kind %d", d.Name, d.Kind))
 }
 
-func (d *Directive) checked(v value) (value, error) {
-	if d.valid == nil {
+func (d *Directive) validated(v value) (value, error) {
+	if d.validate == nil {
 		return v, nil
 	}
-	return v, d.valid(v.text)
+	return v, d.validate(v.text)
 }
 
 func parseBool(s string) (value, error) {
@@ -117,7 +117,7 @@ func (d *Directive) readNumber(s string) (int64, error) {
 		}
 		return 0, errNotMemoryOrShare
 	case Octal:
-		if n, ok := parseC(s, 8); ok {
+		if n, ok := parseStrtoll(s, 8); ok {
 			return n, nil
 		}
 		return 0, errNotOctal
@@ -168,7 +168,7 @@ func (d *Directive) parseEnum(s string) (value, error) {
 			if d.Name == "oom-score-adj" && name == "relative" {
 				name = "yes" // Redis has two names for one value and shows the first
 			}
-			return d.checked(value{text: name})
+			return d.validated(value{text: name})
 		}
 	}
 	return value{}, d.notOneOf()
@@ -196,7 +196,7 @@ func (d *Directive) parseFlags(words []string) (value, error) {
 	if names == nil {
 		names = d.Values[:1]
 	}
-	return d.checked(value{text: strings.Join(names, " ")})
+	return d.validated(value{text: strings.Join(names, " ")})
 }
 
 func (d *Directive) notOneOf() error {
@@ -212,7 +212,7 @@ func parseSavePoints(words []string, old value) (value, error) {
 	}
 	points := strings.Fields(old.text)
 	for i, word := range words {
-		n, ok := parseC(word, 10)
+		n, ok := parseStrtoll(word, 10)
 		if !ok || n < int64(1-i%2) { // seconds start at 1, changes at 0
 			return value{}, errSave
 		}
@@ -221,7 +221,7 @@ func parseSavePoints(words []string, old value) (value, error) {
 	return value{text: strings.Join(points, " ")}, nil
 }
 
-// OutputLimit bounds the replies that wait for one class of clients. Zero is no limit.
+// OutputLimit limits the pending replies for one class of clients. Zero is no limit.
 type OutputLimit struct {
 	Hard        int64 // bytes: a client beyond them is disconnected at once
 	Soft        int64 // bytes: a client beyond them for SoftSeconds is disconnected
@@ -246,7 +246,7 @@ func parseOutputLimits(words []string, old value) (value, error) {
 		}
 		hard, okHard := parseMemory(words[1])
 		soft, okSoft := parseMemory(words[2])
-		seconds, okSeconds := parseC(words[3], 10)
+		seconds, okSeconds := parseStrtoll(words[3], 10)
 		if !okHard || !okSoft || !okSeconds || seconds < 0 {
 			return value{}, errLimitNumbers
 		}
@@ -278,7 +278,7 @@ func parseOOMScores(words []string) (value, error) {
 	}
 	shown := make([]string, len(words))
 	for i, word := range words {
-		n, ok := parseC(word, 10)
+		n, ok := parseStrtoll(word, 10)
 		if !ok || n < -oomScoreBound || n > oomScoreBound {
 			return value{}, errOOMScore
 		}
@@ -293,7 +293,7 @@ const (
 	eventsOrder = eventsAll + "nKEm"
 )
 
-// parseKeyEvents shows the classes as Redis does, which drops n beside A: num keeps it.
+// parseKeyEvents formats the classes as Redis does, which omits n if A is set. num keeps it.
 func parseKeyEvents(s string) (value, error) {
 	var bits int64
 	for i := 0; i < len(s); i++ {
@@ -338,7 +338,7 @@ func parseHostPort(words []string) (value, error) {
 	if lowerASCII(words[0]) == "no" && lowerASCII(words[1]) == "one" {
 		return value{}, nil
 	}
-	port, ok := parseC(words[1], 10)
+	port, ok := parseStrtoll(words[1], 10)
 	if !ok || port < 0 || port > portMax {
 		return value{}, errPort
 	}

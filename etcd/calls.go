@@ -18,41 +18,41 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has what all calls pass, by gRPC or as JSON.
+// This file has the interceptors that every call passes through, both gRPC and JSON.
 
-// rule says which clients may make a call. Rights on keys are checked by its handler.
-type rule struct {
-	anybody bool   // it needs no login
-	as      string // the user must be allowed to run this command
-	refusal error  // it is not served
+// accessRule says which clients may make a call. The call's handler checks permissions on keys.
+type accessRule struct {
+	anonymous  bool   // no login is required
+	aclCommand string // the user must be allowed to run this command
+	refusal    error  // if set, the call always fails with this error
 }
 
-// rules has the calls for which a login is not the whole rule.
-var rules = map[string]rule{
-	pb.KV_Compact_FullMethodName:               {as: "compact"},
-	pb.Lease_LeaseGrant_FullMethodName:         {as: "lease|grant"},
-	pb.Lease_LeaseRevoke_FullMethodName:        {as: "lease|revoke"},
-	pb.Lease_LeaseKeepAlive_FullMethodName:     {as: "lease|keepalive"},
-	pb.Lease_LeaseTimeToLive_FullMethodName:    {as: "lease|ttl"},
-	pb.Lease_LeaseLeases_FullMethodName:        {as: "lease|list"},
-	pb.Cluster_MemberList_FullMethodName:       {anybody: true}, // Patroni asks before it logs in
+// accessRules lists the exceptions to the default rule, which allows any authenticated user.
+var accessRules = map[string]accessRule{
+	pb.KV_Compact_FullMethodName:               {aclCommand: "compact"},
+	pb.Lease_LeaseGrant_FullMethodName:         {aclCommand: "lease|grant"},
+	pb.Lease_LeaseRevoke_FullMethodName:        {aclCommand: "lease|revoke"},
+	pb.Lease_LeaseKeepAlive_FullMethodName:     {aclCommand: "lease|keepalive"},
+	pb.Lease_LeaseTimeToLive_FullMethodName:    {aclCommand: "lease|ttl"},
+	pb.Lease_LeaseLeases_FullMethodName:        {aclCommand: "lease|list"},
+	pb.Cluster_MemberList_FullMethodName:       {anonymous: true}, // Patroni calls it before it logs in
 	pb.Cluster_MemberAdd_FullMethodName:        {refusal: errUseJoin},
 	pb.Cluster_MemberUpdate_FullMethodName:     {refusal: errUseJoin},
-	pb.Cluster_MemberRemove_FullMethodName:     {as: "raft|remove"},
-	pb.Cluster_MemberPromote_FullMethodName:    {as: "raft|promote"},
-	pb.Maintenance_MoveLeader_FullMethodName:   {as: "raft|transfer"},
-	pb.Maintenance_HashKV_FullMethodName:       {as: "raft|hash"},
-	pb.Maintenance_Defragment_FullMethodName:   {as: "compact"},
+	pb.Cluster_MemberRemove_FullMethodName:     {aclCommand: "raft|remove"},
+	pb.Cluster_MemberPromote_FullMethodName:    {aclCommand: "raft|promote"},
+	pb.Maintenance_MoveLeader_FullMethodName:   {aclCommand: "raft|transfer"},
+	pb.Maintenance_HashKV_FullMethodName:       {aclCommand: "raft|hash"},
+	pb.Maintenance_Defragment_FullMethodName:   {aclCommand: "compact"},
 	pb.Maintenance_Hash_FullMethodName:         {refusal: errUseBackup},
 	pb.Maintenance_Snapshot_FullMethodName:     {refusal: errUseBackup},
 	pb.Maintenance_Downgrade_FullMethodName:    {refusal: errUseBackup},
-	pb.Auth_Authenticate_FullMethodName:        {anybody: true},
-	pb.Auth_AuthStatus_FullMethodName:          {anybody: true},
-	grpc_health_v1.Health_Check_FullMethodName: {anybody: true},
-	grpc_health_v1.Health_Watch_FullMethodName: {anybody: true},
+	pb.Auth_Authenticate_FullMethodName:        {anonymous: true},
+	pb.Auth_AuthStatus_FullMethodName:          {anonymous: true},
+	grpc_health_v1.Health_Check_FullMethodName: {anonymous: true},
+	grpc_health_v1.Health_Watch_FullMethodName: {anonymous: true},
 }
 
-// api has the handlers of all calls.
+// api implements the gRPC services.
 type api struct {
 	*Service
 	pb.UnimplementedKVServer
@@ -73,10 +73,10 @@ func (s *Service) register(r grpc.ServiceRegistrar) {
 	pb.RegisterAuthServer(r, a)
 }
 
-// call runs a call that has one request and one reply.
-func (s *Service) call(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
-	defer s.survive(info.FullMethod, &err)
-	if ctx, err = s.admit(ctx, info.FullMethod); err != nil {
+// interceptUnary authorizes and runs a unary call.
+func (s *Service) interceptUnary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (reply any, err error) {
+	defer s.recoverPanic(info.FullMethod, &err)
+	if ctx, err = s.authorize(ctx, info.FullMethod); err != nil {
 		return nil, err
 	}
 	reply, err = handle(ctx, request)
@@ -86,62 +86,61 @@ func (s *Service) call(ctx context.Context, request any, info *grpc.UnaryServerI
 	return reply, errorOfStore(err)
 }
 
-// stream runs a call with many messages. Its context also ends when the node ends, or has lost a leader that the client requires.
-func (s *Service) stream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
-	defer s.survive(info.FullMethod, &err)
-	ctx, err := s.admit(stream.Context(), info.FullMethod)
+// interceptStream authorizes and runs a streaming call. The call's context is also canceled when the node shuts down, or when the node loses its leader and the client requires one.
+func (s *Service) interceptStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
+	defer s.recoverPanic(info.FullMethod, &err)
+	ctx, err := s.authorize(stream.Context(), info.FullMethod)
 	if err != nil {
 		return err
 	}
-	until := s.life
+	until := s.ctx
 	if requiresLeader(ctx) {
-		until = *s.led.Load()
+		until = *s.leaderCtx.Load()
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(until, func() { cancel(context.Cause(until)) })()
 	c, _ := ctx.Value(callerKey{}).(*caller)
-	return errorOfStore(handle(service, admitted{stream, ctx, s, c}))
+	return errorOfStore(handle(service, authorizedStream{stream, ctx, s, c}))
 }
 
-// admitted is a stream with the context that admit has made. No message passes in either direction
-// once the caller's login has become invalid.
-type admitted struct {
+// authorizedStream is a stream with the context returned by authorize. No message passes in either direction once the caller's login has become invalid.
+type authorizedStream struct {
 	grpc.ServerStream
 	ctx    context.Context
 	s      *Service
 	caller *caller // nil if the call needs no login
 }
 
-func (a admitted) Context() context.Context { return a.ctx }
+func (a authorizedStream) Context() context.Context { return a.ctx }
 
-func (a admitted) RecvMsg(request any) error {
+func (a authorizedStream) RecvMsg(request any) error {
 	if err := a.ServerStream.RecvMsg(request); err != nil {
 		return err
 	}
 	return a.checkLogin()
 }
 
-func (a admitted) SendMsg(reply any) error {
+func (a authorizedStream) SendMsg(reply any) error {
 	if err := a.checkLogin(); err != nil {
 		return err
 	}
 	return a.ServerStream.SendMsg(reply)
 }
 
-func (a admitted) checkLogin() error {
+func (a authorizedStream) checkLogin() error {
 	if a.caller == nil {
 		return nil
 	}
 	return a.s.checkLogin(a.caller)
 }
 
-// admit refuses a call, or returns its context with the caller in it.
-func (s *Service) admit(ctx context.Context, method string) (context.Context, error) {
-	s.o.Answered()
+// authorize rejects a call, or returns a context that carries the caller.
+func (s *Service) authorize(ctx context.Context, method string) (context.Context, error) {
+	s.o.CountCall()
 	from := remoteOf(ctx)
-	r, listed := rules[method]
-	switch unready := s.unready.Load(); {
+	r, listed := accessRules[method]
+	switch unready := s.notReadyErr.Load(); {
 	case !from.local && s.o.Users.Default().NoPass && s.o.Conf.Bool("protected-mode"):
 		return nil, errProtected
 	case r.refusal != nil:
@@ -152,12 +151,12 @@ func (s *Service) admit(ctx context.Context, method string) (context.Context, er
 		return nil, *unready
 	case !s.o.Replica.Leader().Known && requiresLeader(ctx):
 		return nil, rpctypes.ErrGRPCNoLeader
-	case r.anybody:
+	case r.anonymous:
 		return ctx, nil
 	}
 	c, err := s.identify(ctx, from)
-	if err == nil && r.as != "" {
-		err = c.mayRun(r.as)
+	if err == nil && r.aclCommand != "" {
+		err = c.mayRun(r.aclCommand)
 	}
 	return context.WithValue(ctx, callerKey{}, c), err
 }
@@ -166,16 +165,16 @@ func requiresLeader(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey), rpctypes.MetadataHasLeader)
 }
 
-// survive turns the panic of a handler into an error, unless an invariant of the store is broken.
-func (s *Service) survive(method string, err *error) {
+// recoverPanic converts a handler's panic into an error, unless an invariant of the store is broken.
+func (s *Service) recoverPanic(method string, err *error) {
 	reason := recover()
 	if reason == nil {
 		return
 	}
-	if sm.Invariant(reason) {
+	if sm.IsInvariantPanic(reason) {
 		panic(reason)
 	}
-	s.o.Log.Error("A call of one of etcd's clients has panicked", "call", method, "reason", reason, "stack", string(debug.Stack()))
+	s.o.Log.Error("An etcd call panicked", "call", method, "reason", reason, "stack", string(debug.Stack()))
 	*err = errInternal
 }
 
@@ -184,8 +183,8 @@ func (s *Service) header(rev uint64) *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: r.Cluster(), MemberId: r.ID(), Revision: int64(rev), RaftTerm: r.Leader().Term}
 }
 
-// headerNow returns a header with this node's newest revision.
-func (s *Service) headerNow() *pb.ResponseHeader {
+// currentHeader returns a header with this node's newest revision.
+func (s *Service) currentHeader() *pb.ResponseHeader {
 	defer s.o.Machine.RUnlock()
 	if !s.o.Machine.AwaitRLock() {
 		return s.header(0)
@@ -204,7 +203,7 @@ func (a *api) Watch(stream pb.Watch_WatchServer) error {
 		return span, func() error { return c.mayRead(span) }
 	})
 	if err == rpctypes.ErrGRPCInvalidAuthToken {
-		// On this code etcd's client logs in again and resumes its watches. On others it ends them.
+		// With this code, etcd's client logs in again and resumes its watches. With other codes it cancels them.
 		return status.Error(codes.Unavailable, rpctypes.ErrorDesc(err))
 	}
 	return err

@@ -9,12 +9,12 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// This file refuses the requests on keys that etcd refuses whatever the data are, and those that the user may not make.
+// This file validates requests on keys. It rejects those that etcd rejects regardless of the data, and those that the user is not allowed to make.
 
-// pairsMax bounds the puts of a branch times its deletions, nested ones included, since each is compared with each.
+// pairsMax limits the number of puts in a branch times its number of deletions, including nested ones, because each put is compared with each deletion.
 const pairsMax = 1 << 26
 
-// spanOf reads etcd's form of a range: no end is the key alone, and a zero byte is no limit.
+// spanOf converts an etcd range. An empty end selects the single key, and a zero byte means no upper limit.
 func spanOf(key, end []byte) keyspace.KeySpan {
 	if string(end) == "\x00" {
 		return keyspace.KeySpan{From: key}
@@ -53,23 +53,23 @@ func (c *caller) checkDelete(q *pb.DeleteRangeRequest) error {
 	return c.mayWrite("del", spanOf(q.Key, q.RangeEnd), q.PrevKv)
 }
 
-// reach is what the operations of a Txn may do, in any branch.
-type reach struct {
-	puts    [][]byte
-	deletes []keyspace.KeySpan
-	leased  bool // a put names a lease
+// txnFootprint describes what the operations of a Txn may do, over all branches.
+type txnFootprint struct {
+	puts      [][]byte
+	deletes   []keyspace.KeySpan
+	usesLease bool // a put names a lease
 
-	ranges, serializable int // how many Ranges there are, and how many of them may be stale
+	ranges, serializable int // number of Ranges, and how many of them allow stale reads
 }
 
-func (r *reach) add(o reach) {
+func (r *txnFootprint) add(o txnFootprint) {
 	r.puts, r.deletes = append(r.puts, o.puts...), append(r.deletes, o.deletes...)
 	r.ranges, r.serializable = r.ranges+o.ranges, r.serializable+o.serializable
-	r.leased = r.leased || o.leased
+	r.usesLease = r.usesLease || o.usesLease
 }
 
-// checkTxn allows opsMax compares, and as many operations in each branch. A nested Txn may have what the longest of these lists leaves.
-func (c *caller) checkTxn(q *pb.TxnRequest, opsMax int) (all reach, err error) {
+// checkTxn allows opsMax compares, and the same number of operations in each branch. The limit for a nested Txn is opsMax minus the length of the longest of these lists.
+func (c *caller) checkTxn(q *pb.TxnRequest, opsMax int) (all txnFootprint, err error) {
 	if opsMax -= max(len(q.Compare), len(q.Success), len(q.Failure)); opsMax < 0 {
 		return all, rpctypes.ErrGRPCTooManyOps
 	}
@@ -92,8 +92,8 @@ func (c *caller) checkTxn(q *pb.TxnRequest, opsMax int) (all reach, err error) {
 	return all, err
 }
 
-func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all reach, err error) {
-	var inner []reach
+func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all txnFootprint, err error) {
+	var inner []txnFootprint
 	for _, op := range ops {
 		switch op := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestRange:
@@ -103,28 +103,27 @@ func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all reach, err er
 			err = c.checkRange(op.RequestRange)
 		case *pb.RequestOp_RequestPut:
 			all.puts, err = append(all.puts, op.RequestPut.Key), c.checkPut(op.RequestPut)
-			all.leased = all.leased || op.RequestPut.Lease != 0
+			all.usesLease = all.usesLease || op.RequestPut.Lease != 0
 		case *pb.RequestOp_RequestDeleteRange:
 			q := op.RequestDeleteRange
 			all.deletes, err = append(all.deletes, spanOf(q.Key, q.RangeEnd)), c.checkDelete(q)
 		case *pb.RequestOp_RequestTxn:
-			var r reach
+			var r txnFootprint
 			r, err = c.checkTxn(op.RequestTxn, opsMax)
 			inner = append(inner, r)
 		default:
-			err = rpctypes.ErrGRPCKeyNotFound // etcd's answer to an empty operation
+			err = rpctypes.ErrGRPCKeyNotFound // etcd's error for an empty operation
 		}
 		if err != nil {
 			return all, err
 		}
 	}
-	err = all.join(inner)
+	err = all.mergeNested(inner)
 	return all, err
 }
 
-// join adds the reach of nested Txns to that of a branch's own operations. It refuses a key that is put by one operation, and put or deleted by
-// another. Like etcd, it overlooks a deletion without an end, and one in a nested Txn behind the nested Txn that puts.
-func (r *reach) join(inner []reach) error {
+// mergeNested adds the footprints of nested Txns to that of a branch's own operations. It rejects a key that one operation puts and another puts or deletes. Like etcd, it ignores open-ended deletions, and deletions in a nested Txn that comes after the nested Txn with the put.
+func (r *txnFootprint) mergeNested(inner []txnFootprint) error {
 	puts, deletes := int64(len(r.puts)), int64(len(r.deletes))
 	for _, o := range inner {
 		puts, deletes = puts+int64(len(o.puts)), deletes+int64(len(o.deletes))

@@ -10,31 +10,30 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has what calls wait for, so that they show neither too little nor too much.
+// This file has the waits that keep replies from being stale or showing data that is not yet durable.
 
 const pollEvery = 10 * time.Millisecond
 
 // awaitCurrent returns when this node has applied everything that was committed before the call.
 func (s *Service) awaitCurrent(ctx context.Context) error {
-	if s.o.Replica.ReadsAtOnce() {
+	if s.o.Replica.IsSingleNode() {
 		return nil
 	}
-	q := s.readers.join()
+	q := s.readBatcher.join()
 	select {
-	case <-q.answered:
+	case <-q.done:
 		return q.err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// newest returns the newest revision, and the oldest that clients may ask for. Redis' clients see the changes of a batch while it is applied, but
-// a view at a revision can show them only afterwards. So it waits for the end of that batch.
-func (s *Service) newest(ctx context.Context) (rev, floor uint64, err error) {
+// newestRevision returns the newest revision, and the oldest one that clients may request. Redis clients see the changes of a batch while it is being applied, but a view at a revision sees them only afterwards. So newestRevision waits for the end of that batch.
+func (s *Service) newestRevision(ctx context.Context) (rev, floor uint64, err error) {
 	var seen uint64
 	var applied <-chan struct{}
 	for {
-		err = s.locked(func(space *keyspace.Space) error {
+		err = s.withReadLock(func(space *keyspace.Space) error {
 			if rev = space.Store.Revision(); applied == nil {
 				seen, floor = space.Store.View().Revision(), space.EtcdFloor()
 			}
@@ -50,7 +49,7 @@ func (s *Service) newest(ctx context.Context) (rev, floor uint64, err error) {
 				return 0, 0, context.Cause(ctx)
 			}
 		}
-		applied = s.nextApplied() // before the next look, so that no end of a batch is missed
+		applied = s.nextApplied() // before the next check, so that the end of a batch cannot be missed
 	}
 }
 
@@ -65,17 +64,17 @@ func (s *Service) nextApplied() <-chan struct{} {
 	}
 }
 
-// locked runs a short piece of work under the store's read lock.
-func (s *Service) locked(work func(*keyspace.Space) error) error {
+// withReadLock runs a short function under the store's read lock.
+func (s *Service) withReadLock(work func(*keyspace.Space) error) error {
 	m := s.o.Machine
 	defer m.RUnlock()
-	if !m.RLock() || m.Followed().Phase == sm.FollowCopying {
+	if !m.RLock() || m.ReplicationSource().Phase == sm.ReplicationCopying {
 		return errNoState
 	}
 	return work(m.Space())
 }
 
-// awaitDurable returns when all that the caller has seen of the state is on the disk. A node that is alone applies entries while it syncs them.
+// awaitDurable returns when all state that the caller has seen is on disk. This is needed because a single node applies entries while it is still syncing them.
 func (s *Service) awaitDurable() error {
 	if _, under := s.o.Replica.Unsynced(); under && s.o.Replica.AwaitSync() != nil {
 		return rpctypes.ErrGRPCStopped
@@ -83,15 +82,15 @@ func (s *Service) awaitDurable() error {
 	return nil
 }
 
-// poll waits for a condition that nearly always holds at once.
-func (s *Service) poll(ctx context.Context, holds func() bool) error {
-	for !holds() {
+// poll waits for a condition that is nearly always true already.
+func (s *Service) poll(ctx context.Context, condition func() bool) error {
+	for !condition() {
 		select {
 		case <-time.After(pollEvery):
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-s.life.Done():
-			return context.Cause(s.life)
+		case <-s.ctx.Done():
+			return context.Cause(s.ctx)
 		}
 	}
 	return nil

@@ -1,17 +1,17 @@
-// Package etcd serves etcd's clients: its API in version 3, by gRPC and as JSON on one port. Their keys are the strings of one database.
+// Package etcd serves version 3 of etcd's API, as gRPC and JSON on one port. The keys of etcd clients are the string keys of one database.
 //
-// Each call passes admit (calls.go). Then it takes one of three ways:
+// Each call first passes authorize (calls.go). Then it takes one of three paths:
 //
-//	a read     waits until this node is up to date (current.go), and walks over the store as of one revision (range.go)
-//	a write    becomes the words of package txn (words.go), and goes through package commit (write.go)
+//	a read     waits until this node is up to date (current.go), and scans the store at one revision (range.go)
+//	a write    is encoded as a command of package txn (txn_args.go), and goes through package commit (write.go)
 //	a watch    is served by internal/watches
 //
 // # Goroutines
 //
-//   - Open starts one for each listener, one for the watches and one for housekeeping. Close ends them and waits.
-//   - A new connection has one until its protocol is known, for greetingMax at most.
-//   - The servers of gRPC and of HTTP have their own, for connections and calls. They end when Close closes the connections.
-//   - A stream of LeaseKeepAlive has a second one, which ends with the stream.
+//   - Open starts one for each listener, one for the watches and one for maintenance. Close stops them and waits.
+//   - A new connection has one until its protocol is known, for at most handshakeTimeout.
+//   - The gRPC and HTTP servers have their own, for connections and calls. They exit when Close closes the connections.
+//   - A LeaseKeepAlive stream has a second one, which exits when the stream ends.
 package etcd
 
 import (
@@ -44,14 +44,14 @@ import (
 )
 
 const (
-	// version is the release of etcd whose API is served. Clients choose features by it.
+	// version is the etcd release whose API is served. Clients use it to select features.
 	version = "3.7.0"
 
-	housekeepingEvery = 250 * time.Millisecond
-	leaderlessMax     = 3 // election timeouts without a leader, after which the streams end that require one
+	maintenanceEvery = 250 * time.Millisecond
+	leaderlessMax    = 3 // election timeouts without a leader before streams that require one are closed
 )
 
-// Options are what a Service needs of its node.
+// Options holds the parts of the node that a Service uses.
 type Options struct {
 	Conf    *conf.Set
 	Log     *slog.Logger
@@ -66,18 +66,18 @@ type Options struct {
 	TLS    func() *tls.Config // returns the configuration for a new connection; nil without TLS
 	Paused func() bool        // reports whether CLIENT PAUSE is in force
 
-	HoldsDatabase func(db uint32) bool // reports whether writers of keys have to wait for a background request
+	DatabaseLocked func(db uint32) bool // reports whether a background request has locked keys of db
 
-	Others   func() int64 // returns the number of Redis' clients, which count towards maxclients too
-	Answered func()       // counts a call
+	RedisClients func() int64 // returns the number of Redis clients, which also count toward maxclients
+	CountCall    func()       // is called once per call, for statistics
 
-	// CompactionMax returns how far history may be compacted without harm to its readers.
+	// CompactionMax returns the highest revision that can be compacted without affecting readers of the history.
 	CompactionMax func(compacted uint64) uint64
-	// FreeDisk returns when this node has freed the disk space of all that is compacted.
+	// FreeDisk returns when this node has reclaimed the disk space of all compacted history.
 	FreeDisk func(context.Context) error
 }
 
-// Service serves the clients of one node. Any goroutine may use it.
+// Service serves the etcd clients of one node. It is safe for concurrent use.
 type Service struct {
 	o          Options
 	db         uint32
@@ -85,21 +85,20 @@ type Service struct {
 	opsMax     int
 	requestMax int
 
-	port    *port
-	feed    *watches.Feed
-	readers readers
-	applied atomic.Pointer[chan struct{}] // closed by the next call of Applied; nil if no reader waits for that
-	replies atomic.Int64                  // bytes of the replies that reads are gathering
+	port        *port
+	feed        *watches.Feed
+	readBatcher readBatcher
+	applied     atomic.Pointer[chan struct{}] // closed by the next call of Applied; nil if no reader waits for that
+	replyBytes  atomic.Int64                  // total size of the replies that reads are building
 
-	unready atomic.Pointer[error]           // why calls are refused; nil if they are served
-	led     atomic.Pointer[context.Context] // ends with life, or when the node has long been without a leader
-	life    context.Context
-	end     context.CancelCauseFunc
-	ended   sync.WaitGroup
+	notReadyErr atomic.Pointer[error]           // why calls are refused; nil if they are served
+	leaderCtx   atomic.Pointer[context.Context] // like ctx, but also canceled after a long time without a leader
+	ctx         context.Context
+	cancel      context.CancelCauseFunc
+	wg          sync.WaitGroup
 }
 
-// Open opens etcd-port, and tells the group about it. The node must have replayed its log. attach gets the service before any client does, since
-// Applied has to be called from then on.
+// Open listens on etcd-port and publishes its URL to the group. The node must have replayed its log. attach receives the service before any client is served, because Applied must be called from then on.
 func Open(o Options, attach func(*Service)) error {
 	view := o.Conf.View()
 	s := &Service{o: o, db: uint32(view.Int("etcd-database")), opsMax: int(view.Int("etcd-max-txn-ops")), requestMax: int(view.Bytes("etcd-max-request-size"))}
@@ -107,7 +106,7 @@ func Open(o Options, attach func(*Service)) error {
 		return fmt.Errorf("etcd-database is %d, but the databases are 0 to %d", s.db, n-1)
 	}
 	if o.Machine.Slots() != nil {
-		return errors.New(inShard)
+		return errors.New(inShardMessage)
 	}
 	var err error
 	if s.url, err = ownURL(o); err != nil {
@@ -116,24 +115,24 @@ func Open(o Options, attach func(*Service)) error {
 	if s.port, err = listen(s); err != nil {
 		return err
 	}
-	s.life, s.end = context.WithCancelCause(context.Background())
-	s.led.Store(&s.life)
-	s.readers.ask = o.Replica.ReadIndex
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	s.leaderCtx.Store(&s.ctx)
+	s.readBatcher.readIndex = o.Replica.ReadIndex
 	s.feed = watches.NewFeed(watches.Options{
 		Machine: o.Machine, Database: s.db, Header: s.header, Durable: s.awaitDurable, FragmentBytes: s.requestMax,
 		ProgressEvery: time.Duration(view.Int("etcd-progress-interval")) * time.Millisecond,
 	})
 	attach(s)
-	s.review()
-	s.ended.Go(func() { s.feed.Run(s.life) })
-	s.ended.Go(s.keepHouse)
+	s.updateReadiness()
+	s.wg.Go(func() { s.feed.Run(s.ctx) })
+	s.wg.Go(s.runMaintenance)
 	s.port.serve()
 	o.Log.Info("etcd's clients are served", "url", s.url, "database", s.db)
 	return nil
 }
 
 func ownURL(o Options) (string, error) {
-	host, _, _ := net.SplitHostPort(o.Group.Own.Client) // the start has checked it
+	host, _, _ := net.SplitHostPort(o.Group.Own.Client) // validated at startup
 	own := url.URL{Scheme: "http", Host: net.JoinHostPort(host, strconv.FormatInt(o.Conf.Int("etcd-port"), 10))}
 	if o.TLS != nil {
 		own.Scheme = "https"
@@ -145,15 +144,15 @@ func ownURL(o Options) (string, error) {
 	return text, nil
 }
 
-// Withdraw is for a node that starts without etcd-port. If the group still lists a URL of this node, or of a former member, it has that removed.
-func Withdraw(o Options) {
-	if news := urlNews(o, ""); len(news) > 0 {
-		o.Writer.Submit(0, members.ConfigRequest(news), nil)
+// RemoveStaleURLs is called by a node that starts without etcd-port. If the group still lists a URL for this node or for a former member, it proposes to remove that URL.
+func RemoveStaleURLs(o Options) {
+	if updates := urlUpdates(o, ""); len(updates) > 0 {
+		o.Writer.Submit(0, members.ConfigRequest(updates), nil)
 	}
 }
 
-// urlNews returns the directives that give this node its URL, and take those of former members away.
-func urlNews(o Options, own string) (news [][2]string) {
+// urlUpdates returns the directives that set this node's URL and remove the URLs of former members.
+func urlUpdates(o Options, own string) (updates [][2]string) {
 	var urls map[uint64]string
 	if o.Machine.AwaitRLock() {
 		urls = o.Machine.Space().EtcdURLs()
@@ -161,26 +160,26 @@ func urlNews(o Options, own string) (news [][2]string) {
 	o.Machine.RUnlock()
 	self, group := o.Replica.ID(), o.Replica.Membership()
 	if urls[self] != own {
-		news = append(news, [2]string{keyspace.EtcdURLOf(self), own})
+		updates = append(updates, [2]string{keyspace.EtcdURLDirective(self), own})
 	}
 	for _, node := range slices.Sorted(maps.Keys(urls)) {
 		if _, is := group.Role(node); !is && node != self {
-			news = append(news, [2]string{keyspace.EtcdURLOf(node), ""})
+			updates = append(updates, [2]string{keyspace.EtcdURLDirective(node), ""})
 		}
 	}
-	return news
+	return updates
 }
 
-// review decides whether calls are served.
-func (s *Service) review() {
+// updateReadiness decides whether calls are served.
+func (s *Service) updateReadiness() {
 	if err := s.prepare(); err != nil {
-		s.unready.Store(&err)
+		s.notReadyErr.Store(&err)
 	} else {
-		s.unready.Store(nil)
+		s.notReadyErr.Store(nil)
 	}
 }
 
-// prepare puts into the log what the service needs there, unless it is there already.
+// prepare proposes the replicated state that the service needs, unless it exists already.
 func (s *Service) prepare() error {
 	switch {
 	case s.o.Machine.Semantics() < uint64(keyspace.SemanticsOfTxn):
@@ -189,47 +188,47 @@ func (s *Service) prepare() error {
 		return errOtherDatabase
 	}
 	begun, listed := false, false
-	err := s.locked(func(space *keyspace.Space) error {
+	err := s.withReadLock(func(space *keyspace.Space) error {
 		rev := space.Store.View().Revision()
 		begun, listed = rev > 0 && space.EtcdFloor() <= rev, space.EtcdURLs()[s.o.Replica.ID()] == s.url
 		return nil
 	})
-	if err == nil && !begun && !s.follows() {
-		_, err = await(s.life, s.submit(nodeName, 0, [][]byte{[]byte(command.EtcdBegin)}))
+	if err == nil && !begun && !s.isReplicaGroup() {
+		_, err = await(s.ctx, s.submit(nodeName, 0, [][]byte{[]byte(command.EtcdBegin)}))
 	}
 	if err == nil && !listed {
-		_, err = await(s.life, s.submit(nodeName, 0, members.ConfigRequest(urlNews(s.o, s.url))))
+		_, err = await(s.ctx, s.submit(nodeName, 0, members.ConfigRequest(urlUpdates(s.o, s.url))))
 	}
-	if s.o.Machine.Slots() != nil { // the group has become a shard before it knew of this port
+	if s.o.Machine.Slots() != nil { // the group became a shard before it learned of this port
 		return errShard
 	}
 	return err
 }
 
-func (s *Service) follows() bool {
-	f := s.o.Machine.Followed()
+func (s *Service) isReplicaGroup() bool {
+	f := s.o.Machine.ReplicationSource()
 	return f.Active()
 }
 
-// keepHouse reviews the service, and ends the streams that require a leader when there is none for long.
-func (s *Service) keepHouse() {
-	tick := time.NewTicker(housekeepingEvery)
+// runMaintenance periodically updates the readiness, and closes streams that require a leader when there has been none for a long time.
+func (s *Service) runMaintenance() {
+	tick := time.NewTicker(maintenanceEvery)
 	defer tick.Stop()
-	for s.life.Err() == nil {
-		led, lose := context.WithCancelCause(s.life)
-		s.led.Store(&led)
-		patience := leaderlessMax * time.Duration(s.o.Conf.Int("election-timeout")) * time.Millisecond
-		for seen := time.Now(); time.Since(seen) < patience && s.life.Err() == nil; {
+	for s.ctx.Err() == nil {
+		leaderCtx, cancel := context.WithCancelCause(s.ctx)
+		s.leaderCtx.Store(&leaderCtx)
+		timeout := leaderlessMax * time.Duration(s.o.Conf.Int("election-timeout")) * time.Millisecond
+		for seen := time.Now(); time.Since(seen) < timeout && s.ctx.Err() == nil; {
 			select {
 			case <-tick.C:
-				s.review()
-			case <-s.life.Done():
+				s.updateReadiness()
+			case <-s.ctx.Done():
 			}
 			if s.o.Replica.Leader().Known {
 				seen = time.Now()
 			}
 		}
-		lose(rpctypes.ErrGRPCNoLeader)
+		cancel(rpctypes.ErrGRPCNoLeader)
 	}
 }
 
@@ -241,15 +240,19 @@ func (s *Service) Applied() {
 	}
 }
 
-// Held returns the revision up to which compaction may go without a loss for watches. ok is false if they set no limit. It does not block.
-func (s *Service) Held(compacted uint64) (rev uint64, ok bool) { return s.feed.Held(compacted) }
+// CompactionLimit returns the highest revision that can be compacted without watches losing events. ok is false if they impose no limit. It does not block.
+func (s *Service) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
+	return s.feed.CompactionLimit(compacted)
+}
 
 // Count returns how many connections and watches there are.
-func (s *Service) Count() (connections, watches int64) { return s.port.open.Load(), s.feed.Count() }
+func (s *Service) Count() (connections, watches int64) {
+	return s.port.openConns.Load(), s.feed.Count()
+}
 
-// Close ends the streams, gives other calls a moment to finish, and closes all connections.
+// Close closes the streams, gives other calls a moment to finish, and closes all connections.
 func (s *Service) Close() {
-	s.end(rpctypes.ErrGRPCStopped)
+	s.cancel(rpctypes.ErrGRPCStopped)
 	s.port.close()
-	s.ended.Wait()
+	s.wg.Wait()
 }

@@ -2,6 +2,5 @@
 
 package etcd
 
-// This import is never compiled. It keeps a newer genproto in go.mod than the one that Pebble's package of errors asks for. That one still has the
-// packages that gRPC now takes from modules of their own, so programs that import ours would fail with "ambiguous import".
+// This import is never compiled. It keeps a newer genproto in go.mod than the one that Pebble's errors package requires. The older one still contains packages that gRPC now gets from separate modules, so programs that import ours would fail with "ambiguous import".
 import _ "google.golang.org/genproto/protobuf/field_mask"

@@ -17,7 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has the handlers of the services Cluster and Maintenance.
+// This file has the handlers of the Cluster and Maintenance services.
 
 // alarmTypes are the alarms that etcd has too.
 var alarmTypes = map[string]pb.AlarmType{members.NoSpace: pb.AlarmType_NOSPACE, members.Corrupt: pb.AlarmType_CORRUPT}
@@ -29,13 +29,13 @@ func (a *api) MemberList(ctx context.Context, q *pb.MemberListRequest) (*pb.Memb
 		}
 	}
 	list, err := a.members()
-	return &pb.MemberListResponse{Header: a.headerNow(), Members: list}, err
+	return &pb.MemberListResponse{Header: a.currentHeader(), Members: list}, err
 }
 
-// members lists all members. Each gets a name, since clients skip a member without one as not started.
+// members lists all members. Each gets a name, because clients treat a member without one as not started.
 func (a *api) members() (list []*pb.Member, err error) {
 	var urls map[uint64]string
-	err = a.locked(func(space *keyspace.Space) error {
+	err = a.withReadLock(func(space *keyspace.Space) error {
 		urls = space.EtcdURLs()
 		return nil
 	})
@@ -56,11 +56,11 @@ func (a *api) MemberRemove(ctx context.Context, q *pb.MemberRemoveRequest) (*pb.
 	if there, voters := a.o.Group.VotersWithout(q.ID); there <= voters/2 {
 		return nil, rpctypes.ErrGRPCMemberNotEnoughStarted
 	}
-	if err := change(ctx, a.o.Group.Remove, q.ID); err != nil {
+	if err := changeMember(ctx, a.o.Group.Remove, q.ID); err != nil {
 		return nil, err
 	}
 	list, err := a.members()
-	return &pb.MemberRemoveResponse{Header: a.headerNow(), Members: list}, err
+	return &pb.MemberRemoveResponse{Header: a.currentHeader(), Members: list}, err
 }
 
 func (a *api) MemberPromote(ctx context.Context, q *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
@@ -70,19 +70,19 @@ func (a *api) MemberPromote(ctx context.Context, q *pb.MemberPromoteRequest) (*p
 	case role != replica.Learner:
 		return nil, rpctypes.ErrGRPCMemberNotLearner
 	}
-	if err := change(ctx, a.o.Group.Promote, q.ID); err != nil {
+	if err := changeMember(ctx, a.o.Group.Promote, q.ID); err != nil {
 		return nil, err
 	}
 	list, err := a.members()
-	return &pb.MemberPromoteResponse{Header: a.headerNow(), Members: list}, err
+	return &pb.MemberPromoteResponse{Header: a.currentHeader(), Members: list}, err
 }
 
 func (a *api) MoveLeader(ctx context.Context, q *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
 	if role, is := a.roleOf(q.TargetID); !is || role != replica.Voter {
 		return nil, rpctypes.ErrGRPCBadLeaderTransferee
 	}
-	err := change(ctx, a.o.Replica.Transfer, q.TargetID)
-	return &pb.MoveLeaderResponse{Header: a.headerNow()}, err
+	err := changeMember(ctx, a.o.Replica.Transfer, q.TargetID)
+	return &pb.MoveLeaderResponse{Header: a.currentHeader()}, err
 }
 
 func (a *api) roleOf(node uint64) (replica.Role, bool) {
@@ -90,8 +90,8 @@ func (a *api) roleOf(node uint64) (replica.Role, bool) {
 	return group.Role(node)
 }
 
-// change makes a change of the group that concerns one member.
-func change(ctx context.Context, do func(context.Context, uint64) error, node uint64) error {
+// changeMember runs a membership operation on one member, and translates its error.
+func changeMember(ctx context.Context, do func(context.Context, uint64) error, node uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, members.ChangeMax)
 	defer cancel()
 	switch err := do(ctx, node); {
@@ -100,7 +100,7 @@ func change(ctx context.Context, do func(context.Context, uint64) error, node ui
 	case errors.Is(err, members.ErrNoQuorum), errors.Is(err, context.DeadlineExceeded):
 		return rpctypes.ErrGRPCTimeout
 	default:
-		return own(codes.FailedPrecondition, err.Error())
+		return redoubtError(codes.FailedPrecondition, err.Error())
 	}
 }
 
@@ -108,7 +108,7 @@ func (a *api) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, er
 	info := a.o.Replica.Info()
 	role, _ := a.roleOf(info.Node)
 	reply := &pb.StatusResponse{
-		Header: a.headerNow(), Version: version, StorageVersion: version, DowngradeInfo: &pb.DowngradeInfo{}, IsLearner: role == replica.Learner,
+		Header: a.currentHeader(), Version: version, StorageVersion: version, DowngradeInfo: &pb.DowngradeInfo{}, IsLearner: role == replica.Learner,
 		RaftTerm: info.Term, RaftIndex: max(info.LogLast, info.Applied), RaftAppliedIndex: info.Applied, DbSizeQuota: a.o.Conf.Bytes("quota-bytes"),
 	}
 	if info.Leader.Known {
@@ -119,7 +119,7 @@ func (a *api) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse, er
 	for _, alarm := range a.o.Machine.Alarms() {
 		reply.Errors = append(reply.Errors, "alarm "+alarm.Name+" of the member "+members.FormatID(alarm.Node))
 	}
-	return reply, a.locked(func(space *keyspace.Space) error {
+	return reply, a.withReadLock(func(space *keyspace.Space) error {
 		reply.DbSize = int64(space.Store.DiskUsed())
 		reply.DbSizeInUse = reply.DbSize
 		return nil
@@ -133,12 +133,12 @@ func (a *api) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse,
 			return nil, err
 		}
 	} else if q.Action != pb.AlarmRequest_GET {
-		return nil, errOwnAlarms
+		return nil, errRaiseAlarm
 	}
 	if err := a.awaitCurrent(ctx); err != nil {
 		return nil, err
 	}
-	reply := &pb.AlarmResponse{Header: a.headerNow()}
+	reply := &pb.AlarmResponse{Header: a.currentHeader()}
 	for _, alarm := range a.o.Machine.Alarms() {
 		kind, known := alarmTypes[alarm.Name]
 		if !known || q.Alarm != pb.AlarmType_NONE && q.Alarm != kind || disarms && q.MemberID != alarm.Node {
@@ -152,14 +152,13 @@ func (a *api) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse,
 	return reply, nil
 }
 
-// Defragment removes the history that Compact has hidden, on all members and for Redis' clients
-// too. It returns when this member has given the disk space back.
+// Defragment removes the history that Compact has hidden, on all members and also for Redis clients. It returns when this member has reclaimed the disk space.
 func (a *api) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return nil, err
 	}
 	var floor, compacted uint64
-	err := a.locked(func(space *keyspace.Space) error {
+	err := a.withReadLock(func(space *keyspace.Space) error {
 		floor, compacted = min(space.EtcdFloor(), space.Store.Revision()), space.Store.Compacted()
 		return nil
 	})
@@ -167,34 +166,34 @@ func (a *api) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.Defr
 		return nil, err
 	}
 	if target := min(floor, a.o.CompactionMax(compacted)); target > compacted {
-		_, err := a.write(ctx, 0, words{}.say("COMPACT").number(int64(target)))
-		if err != nil && err != rpctypes.ErrGRPCCompacted { // somebody else may have compacted meanwhile
+		_, err := a.write(ctx, 0, commandArgs{}.add("COMPACT").addInt(int64(target)))
+		if err != nil && err != rpctypes.ErrGRPCCompacted { // another request may have compacted in the meantime
 			return nil, err
 		}
 	}
 	if err := a.o.FreeDisk(ctx); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), own(codes.Unavailable, "disk space was not freed: "+err.Error()))
+		return nil, cmp.Or(context.Cause(ctx), redoubtError(codes.Unavailable, "disk space was not freed: "+err.Error()))
 	}
-	return &pb.DefragmentResponse{Header: a.headerNow()}, nil
+	return &pb.DefragmentResponse{Header: a.currentHeader()}, nil
 }
 
-// HashKV returns 32 bits of the hash over all databases, by which members can be compared with each other.
+// HashKV returns 32 bits of the hash of all databases, for comparing members with each other.
 func (a *api) HashKV(ctx context.Context, q *pb.HashKVRequest) (reply *pb.HashKVResponse, err error) {
-	err = a.read(ctx, true, func(r *reading) error {
+	err = a.read(ctx, true, func(r *readView) error {
 		c, err := r.open(keyspace.KeySpan{}, q.Revision)
 		if err != nil {
 			return err
 		}
 		sum, err := a.o.Group.PartHash(c.rev, mvcc.Part{}, ctx.Done())
 		reply = &pb.HashKVResponse{Header: a.header(r.newest), Hash: uint32(sum), HashRevision: int64(c.rev), CompactRevision: cmp.Or(int64(r.floor), -1)}
-		return c.explain(err)
+		return c.translateError(err)
 	})
 	return reply, err
 }
 
-// health returns nil if this node can answer a read, and has none of etcd's alarms but the excluded ones.
+// health returns nil if this node can answer a read and none of etcd's alarms is raised, other than the excluded ones.
 func (s *Service) health(ctx context.Context, serializable bool, excluded []string) error {
-	if unready := s.unready.Load(); unready != nil {
+	if unready := s.notReadyErr.Load(); unready != nil {
 		return *unready
 	}
 	alarms := s.o.Machine.Alarms()

@@ -40,7 +40,7 @@ func TestOneEventForAKeyInARevision(t *testing.T) {
 		{script("DEL j", "HSET j f v", "DEL j"), "DELETE j= 0/8/0 was j=1 7/7/1"},
 		{script("HSET h f v", "SET h s", "SETRANGE h 5000 x", "APPEND h y"), "PUT h=(5002)y 9/9/3"},
 	} {
-		n.Say(step[0])
+		n.Run(step[0])
 		all = append(all, step[1:]...)
 	}
 	for _, w := range []*watcher{live, n.watch("", "\x00", 1)} {
@@ -54,15 +54,15 @@ func TestOneEventForAKeyInARevision(t *testing.T) {
 
 func TestWatchFromTheCompactedRevision(t *testing.T) {
 	n := start(t)
-	n.Say("MSET a old gone old moved old replaced old")
-	n.Say(script("HSET hash f v", "SADD set m"))
-	n.Say(script("SET a 1", "SET a 2", "DEL gone", "RENAME moved to", "SUNIONSTORE replaced set", "EXPIRE hash 100", "HSET hash g v",
+	n.Run("MSET a old gone old moved old replaced old")
+	n.Run(script("HSET hash f v", "SADD set m"))
+	n.Run(script("SET a 1", "SET a 2", "DEL gone", "RENAME moved to", "SUNIONSTORE replaced set", "EXPIRE hash 100", "HSET hash g v",
 		"SETRANGE long 5000 x", "SELECT 1", "SET other 1"))
 	n.Want("COMPACT 4", "OK")
 	must(pb.NewMaintenanceClient(n.conn).Defragment(n.ctx, &pb.DefragmentRequest{})) // the old versions are gone when it returns
 
 	w := n.watch("", "\x00", n.revision())
-	n.Say("SET a 3")
+	n.Run("SET a 3")
 	for _, want := range []string{
 		"PUT a=2 2/4/3", "DELETE gone= 0/4/0", "DELETE moved= 0/4/0", "PUT to=old 4/4/1", "DELETE replaced= 0/4/0", "PUT long=(5001)x 4/4/1",
 		"PUT a=3 2/5/4 was a=2 2/4/3",

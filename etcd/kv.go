@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 )
 
-// This file has the handlers of the service KV.
+// This file has the handlers of the KV service.
 
 func (a *api) Range(ctx context.Context, q *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return a.readRange(ctx, q, nil)
@@ -17,7 +17,7 @@ func (a *api) Range(ctx context.Context, q *pb.RangeRequest) (*pb.RangeResponse,
 
 func (a *api) RangeStream(q *pb.RangeRequest, stream pb.KV_RangeStreamServer) error {
 	send := func(part *pb.RangeResponse) error {
-		if err := callerOf(stream.Context()).checkRange(q); err != nil { // a slow client may outlast its rights
+		if err := callerOf(stream.Context()).checkRange(q); err != nil { // the permissions may change while a slow client reads
 			return err
 		}
 		if err := a.awaitDurable(); err != nil {
@@ -36,7 +36,7 @@ func (a *api) readRange(ctx context.Context, q *pb.RangeRequest, send func([]*mv
 	if err := callerOf(ctx).checkRange(q); err != nil {
 		return nil, err
 	}
-	err = a.read(ctx, q.Serializable, func(r *reading) (err error) {
+	err = a.read(ctx, q.Serializable, func(r *readView) (err error) {
 		reply, err = r.rangeOf(q, send)
 		return err
 	})
@@ -47,9 +47,9 @@ func (a *api) Put(ctx context.Context, q *pb.PutRequest) (*pb.PutResponse, error
 	if err := callerOf(ctx).checkPut(q); err != nil {
 		return nil, err
 	}
-	w := newTxn().say("THEN").put(q)
+	w := newTxn().add("THEN").put(q)
 	if q.Lease != 0 {
-		w = a.checkingLeases(ctx, w)
+		w = a.withLeaseCheck(ctx, w)
 	}
 	got, err := a.write(ctx, 1, w)
 	if err != nil {
@@ -65,7 +65,7 @@ func (a *api) DeleteRange(ctx context.Context, q *pb.DeleteRangeRequest) (*pb.De
 	if err := callerOf(ctx).checkDelete(q); err != nil {
 		return nil, err
 	}
-	got, err := a.write(ctx, 0, newTxn().say("THEN").delete(q))
+	got, err := a.write(ctx, 0, newTxn().add("THEN").delete(q))
 	if err != nil {
 		return nil, err
 	}
@@ -81,24 +81,24 @@ func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse,
 		return nil, err
 	}
 	if len(all.puts)+len(all.deletes) == 0 {
-		err = a.read(ctx, all.ranges > 0 && all.serializable == all.ranges, func(r *reading) (err error) {
+		err = a.read(ctx, all.ranges > 0 && all.serializable == all.ranges, func(r *readView) (err error) {
 			reply, err = r.txnOf(q)
 			return err
 		})
 		return reply, err
 	}
 	w := newTxn().txn(q)
-	if all.leased {
-		w = a.checkingLeases(ctx, w)
+	if all.usesLease {
+		w = a.withLeaseCheck(ctx, w)
 	}
 	got, err := a.write(ctx, len(all.puts), w)
 	if err != nil {
 		return nil, err
 	}
 	reply = got.txn(q)
-	r := reading{s: a.Service, ctx: ctx, newest: got.end()}
+	r := readView{s: a.Service, ctx: ctx, newest: got.end()}
 	defer r.release()
-	for _, p := range got.past {
+	for _, p := range got.historyRanges {
 		then, err := r.rangeOf(p.request, nil)
 		if err != nil {
 			return nil, errReplyLost
@@ -109,10 +109,10 @@ func (a *api) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnResponse,
 	return reply, nil
 }
 
-// Compact hides the history from etcd's clients. Redis' clients keep it, until Defragment or the directives history-max-* remove it.
+// Compact hides history from etcd clients. Redis clients can still read it until Defragment or the history-max-* directives remove it.
 func (a *api) Compact(ctx context.Context, q *pb.CompactionRequest) (*pb.CompactionResponse, error) {
-	if _, err := a.write(ctx, 0, words{}.say(command.EtcdCompact).number(q.Revision)); err != nil {
+	if _, err := a.write(ctx, 0, commandArgs{}.add(command.EtcdCompact).addInt(q.Revision)); err != nil {
 		return nil, err
 	}
-	return &pb.CompactionResponse{Header: a.headerNow()}, nil
+	return &pb.CompactionResponse{Header: a.currentHeader()}, nil
 }

@@ -14,63 +14,62 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file has the handlers of the service Lease. The leases are those of the command LEASE, which counts in milliseconds.
+// This file has the handlers of the Lease service. They use the same leases as the LEASE command, which counts in milliseconds.
 
 const (
-	second      = 1000
-	ttlLeast    = 2    // seconds, as with etcd's default timing: a lease should outlast an election
-	renewalsMax = 1024 // of one stream that are on their way through the log
+	millisPerSecond = 1000
+	ttlMin          = 2    // seconds, as with etcd's default timing: a lease should outlast an election
+	renewalsMax     = 1024 // in flight per stream
 )
 
-// onLease returns a subcommand of LEASE. A negative id becomes 0, which no lease has either.
-func onLease(subcommand string, id int64) words {
-	return words{}.say("LEASE").say(subcommand).number(max(id, 0))
+// leaseCommand returns a subcommand of LEASE. A negative ID becomes 0, which is not a valid lease either.
+func leaseCommand(subcommand string, id int64) commandArgs {
+	return commandArgs{}.add("LEASE").add(subcommand).addInt(max(id, 0))
 }
 
-// checkingLeases returns a command that renews leases or attaches keys to them, such that apply
-// refuses it unless the caller may write all keys of those leases.
-func (s *Service) checkingLeases(ctx context.Context, w words) words {
+// withLeaseCheck wraps a command that renews leases or attaches keys to them, so that apply rejects it unless the caller may write all keys of those leases.
+func (s *Service) withLeaseCheck(ctx context.Context, w commandArgs) commandArgs {
 	user := callerOf(ctx).account
 	if user.Rights() == nil || s.o.Machine.Semantics() < uint64(keyspace.SemanticsOfRelease4) {
 		return w
 	}
-	return append(words{}.say(command.LeaseAs).say(user.Name), w...)
+	return append(commandArgs{}.add(command.LeaseAs).add(user.Name), w...)
 }
 
 func (a *api) LeaseGrant(ctx context.Context, q *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	switch {
-	case q.TTL > keyspace.LeaseTTLMax/second:
+	case q.TTL > keyspace.LeaseTTLMax/millisPerSecond:
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	case q.ID < 0:
 		return nil, errLeaseID
 	}
-	ttl := max(q.TTL, ttlLeast)
-	got, err := a.write(ctx, 1, words{}.say("LEASE").say("GRANT").number(ttl*second).say("ID").number(q.ID))
+	ttl := max(q.TTL, ttlMin)
+	got, err := a.write(ctx, 1, commandArgs{}.add("LEASE").add("GRANT").addInt(ttl*millisPerSecond).add("ID").addInt(q.ID))
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LeaseGrantResponse{Header: a.headerNow(), ID: got.number(), TTL: ttl}, nil
+	return &pb.LeaseGrantResponse{Header: a.currentHeader(), ID: got.readInt(), TTL: ttl}, nil
 }
 
 func (a *api) LeaseRevoke(ctx context.Context, q *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	w := onLease("REVOKE", q.ID)
+	w := leaseCommand("REVOKE", q.ID)
 	if user := callerOf(ctx).account; user.Rights() != nil {
 		w[0], w[1] = []byte(command.RevokeAs), []byte(user.Name)
 	}
 	if _, err := a.write(ctx, 0, w); err != nil {
 		return nil, err
 	}
-	return &pb.LeaseRevokeResponse{Header: a.headerNow()}, nil
+	return &pb.LeaseRevokeResponse{Header: a.currentHeader()}, nil
 }
 
-// renewal is a request of LeaseKeepAlive under way, or the error that ends the stream.
+// renewal is a LeaseKeepAlive request in flight, or the error that closes the stream.
 type renewal struct {
 	id      int64
 	outcome outcome
 	err     error
 }
 
-// LeaseKeepAlive proposes the requests of a stream as they come, so that a client's many leases share entries of the log.
+// LeaseKeepAlive proposes the requests of a stream as they arrive, so that the renewals of a client with many leases share log entries.
 func (a *api) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, renewals := stream.Context(), make(chan renewal, renewalsMax)
 	go func() {
@@ -89,7 +88,7 @@ func (a *api) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 			if r.err == io.EOF {
 				return nil
 			}
-			if err := a.confirm(stream, r); err != nil {
+			if err := a.sendRenewalReply(stream, r); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -101,24 +100,24 @@ func (a *api) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 func (a *api) renew(stream pb.Lease_LeaseKeepAliveServer) renewal {
 	q, err := stream.Recv()
 	if err == nil {
-		err = callerOf(stream.Context()).mayRun("lease|keepalive") // the stream may be older than the user's rules
+		err = callerOf(stream.Context()).mayRun("lease|keepalive") // the user's rules may have changed since the stream opened
 	}
 	if err != nil {
 		return renewal{err: err}
 	}
-	o, err := a.start(stream.Context(), 0, a.checkingLeases(stream.Context(), onLease("KEEPALIVE", q.ID)))
+	o, err := a.start(stream.Context(), 0, a.withLeaseCheck(stream.Context(), leaseCommand("KEEPALIVE", q.ID)))
 	return renewal{q.ID, o, err}
 }
 
-// confirm sends the reply to a renewal. A time of 0 says that the lease is gone.
-func (a *api) confirm(stream pb.Lease_LeaseKeepAliveServer, r renewal) error {
+// sendRenewalReply sends the reply to a renewal. A TTL of 0 means that the lease no longer exists.
+func (a *api) sendRenewalReply(stream pb.Lease_LeaseKeepAliveServer, r renewal) error {
 	if r.err != nil {
 		return r.err
 	}
 	got, err := await(stream.Context(), r.outcome)
-	reply := &pb.LeaseKeepAliveResponse{Header: a.headerNow(), ID: r.id}
+	reply := &pb.LeaseKeepAliveResponse{Header: a.currentHeader(), ID: r.id}
 	if err == nil {
-		reply.TTL = max(got.number()/second, 1)
+		reply.TTL = max(got.readInt()/millisPerSecond, 1)
 	} else if err != rpctypes.ErrGRPCLeaseNotFound {
 		return err
 	}
@@ -130,15 +129,15 @@ func (a *api) confirm(stream pb.Lease_LeaseKeepAliveServer, r renewal) error {
 
 func (a *api) LeaseTimeToLive(ctx context.Context, q *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
 	reply := &pb.LeaseTimeToLiveResponse{ID: q.ID, TTL: -1}
-	err := a.onLeases(ctx, func(v *keyspace.View) error {
+	err := a.readLeases(ctx, func(v *keyspace.View) error {
 		if left, granted, err := v.Lease(uint64(q.ID)); err == nil {
-			reply.TTL, reply.GrantedTTL = min(left, granted)/second, granted/second
+			reply.TTL, reply.GrantedTTL = min(left, granted)/millisPerSecond, granted/millisPerSecond
 		}
 		if !q.Keys {
 			return nil
 		}
 		for _, k := range v.LeaseKeys(uint64(q.ID)) {
-			if it, ok := v.Glance(k.Key); k.DB != a.db || !ok || it.Type != mvcc.String || len(k.Key) == 0 {
+			if it, ok := v.FindUncounted(k.Key); k.DB != a.db || !ok || it.Type != mvcc.String || len(k.Key) == 0 {
 				continue
 			}
 			if err := callerOf(ctx).mayUse("lease|ttl", spanOf(k.Key, nil), acl.ReadKey); err != nil {
@@ -148,29 +147,29 @@ func (a *api) LeaseTimeToLive(ctx context.Context, q *pb.LeaseTimeToLiveRequest)
 		}
 		return nil
 	})
-	reply.Header = a.headerNow()
+	reply.Header = a.currentHeader()
 	return reply, err
 }
 
 func (a *api) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
 	var ids []uint64
-	err := a.onLeases(ctx, func(v *keyspace.View) error {
+	err := a.readLeases(ctx, func(v *keyspace.View) error {
 		ids = v.Leases()
 		return nil
 	})
-	reply := &pb.LeaseLeasesResponse{Header: a.headerNow()}
+	reply := &pb.LeaseLeasesResponse{Header: a.currentHeader()}
 	for _, id := range ids {
 		reply.Leases = append(reply.Leases, &pb.LeaseStatus{ID: int64(id)})
 	}
 	return reply, err
 }
 
-// onLeases is a linearizable read of the present, since leases have no past.
-func (a *api) onLeases(ctx context.Context, read func(*keyspace.View) error) error {
+// readLeases runs a linearizable read on the current state, because leases have no history.
+func (a *api) readLeases(ctx context.Context, read func(*keyspace.View) error) error {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return err
 	}
-	return a.locked(func(*keyspace.Space) error {
+	return a.withReadLock(func(*keyspace.Space) error {
 		v := a.o.Machine.View(a.db, a.o.Clock.Estimate(), true)
 		return read(&v)
 	})

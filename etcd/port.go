@@ -27,27 +27,27 @@ import (
 // This file accepts connections, and hands each to the server of its protocol.
 
 const (
-	greetingMax   = 10 * time.Second       // for the handshake of TLS and the first bytes, and for the header of an HTTP request
-	idleMax       = 10 * time.Minute       // between two HTTP requests of a connection
-	closeMax      = 300 * time.Millisecond // for calls to finish when the node ends
-	acceptPause   = 100 * time.Millisecond // after an error of accept, such as too many open files
-	pingsEvery    = time.Second            // clients that ping more often are disconnected; gRPC's default of five minutes would hit etcdctl
-	headerMax     = 64 << 10               // bytes of the header of a call
-	overheadBytes = 512 << 10              // a request is read if it is so much too large, and then gets etcd's own error
-	streamsMax    = 100_000                // calls and streams of one connection at a time; further ones wait in the client
-	windowBytes   = 1 << 20                // of flow control. A fixed window saves the pings by which gRPC would measure the link
-	workers       = 256                    // goroutines that are kept for calls, since a new one has to grow its stack first
+	handshakeTimeout = 10 * time.Second       // for the TLS handshake and the first bytes, and for the header of an HTTP request
+	idleTimeout      = 10 * time.Minute       // between two HTTP requests of a connection
+	shutdownTimeout  = 300 * time.Millisecond // for calls to finish at shutdown
+	acceptPause      = 100 * time.Millisecond // after an accept error, such as too many open files
+	pingIntervalMin  = time.Second            // clients that ping more often are disconnected; gRPC's default of five minutes would hit etcdctl
+	headerMax        = 64 << 10               // bytes in the header of a call
+	overheadBytes    = 512 << 10              // a request that exceeds the limit by at most this much is read, and gets etcd's own error
+	streamsMax       = 100_000                // concurrent calls and streams per connection; further ones wait in the client
+	windowBytes      = 1 << 20                // flow control window. A fixed size avoids the pings with which gRPC would measure the link
+	workers          = 256                    // goroutines that are reused for calls, because a new one must first grow its stack
 )
 
 type port struct {
 	s         *Service
 	listeners []net.Listener
-	open      atomic.Int64 // connections
+	openConns atomic.Int64
 
 	grpc           *grpc.Server
 	grpcInHTTP     *grpc.Server // see sharedHandler
 	http           *http.Server
-	toGRPC, toHTTP *handover
+	toGRPC, toHTTP *connListener
 }
 
 func listen(s *Service) (*port, error) {
@@ -68,31 +68,31 @@ func (p *port) serve() {
 	p.grpcInHTTP = s.newGRPC(grpc.StatsHandler(readAhead{}))
 	p.grpc = s.newGRPC(
 		grpc.MaxHeaderListSize(headerMax), grpc.MaxConcurrentStreams(streamsMax),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingsEvery, PermitWithoutStream: true}),
-		grpc.ConnectionTimeout(greetingMax), grpc.NumStreamWorkers(workers),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingIntervalMin, PermitWithoutStream: true}),
+		grpc.ConnectionTimeout(handshakeTimeout), grpc.NumStreamWorkers(workers),
 		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(16*windowBytes),
 	)
-	json := gateway.New(gateway.Options{Call: s.call, Stream: s.stream, Health: s.health, Version: version, RequestMax: 2 * (s.requestMax + overheadBytes)})
+	json := gateway.New(gateway.Options{Call: s.interceptUnary, Stream: s.interceptStream, Health: s.health, Version: version, RequestMax: 2 * (s.requestMax + overheadBytes)})
 	s.register(json)
 	p.http = &http.Server{
 		Handler:   &sharedHandler{p.grpcInHTTP, json, int64(s.requestMax + overheadBytes + windowBytes)},
 		Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: streamsMax},
-		ConnContext: withRemote, ReadHeaderTimeout: greetingMax, IdleTimeout: idleMax, MaxHeaderBytes: headerMax,
+		ConnContext: withRemote, ReadHeaderTimeout: handshakeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: headerMax,
 		ErrorLog: slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 	}
 	p.http.Protocols.SetHTTP1(true)
-	p.http.Protocols.SetUnencryptedHTTP2(true) // greet does the TLS
-	p.toGRPC, p.toHTTP = newHandover(p.listeners[0].Addr()), newHandover(p.listeners[0].Addr())
-	go p.grpc.Serve(p.toGRPC) // a handover fails only when it is closed
+	p.http.Protocols.SetUnencryptedHTTP2(true) // dispatch handles TLS
+	p.toGRPC, p.toHTTP = newConnListener(p.listeners[0].Addr()), newConnListener(p.listeners[0].Addr())
+	go p.grpc.Serve(p.toGRPC) // a connListener fails only when it is closed
 	go p.http.Serve(p.toHTTP)
 	for _, l := range p.listeners {
-		s.ended.Go(func() { p.accept(l) })
+		s.wg.Go(func() { p.accept(l) })
 	}
 }
 
 func (s *Service) newGRPC(options ...grpc.ServerOption) *grpc.Server {
 	server := grpc.NewServer(append(options,
-		grpc.UnaryInterceptor(s.call), grpc.StreamInterceptor(s.stream), grpc.MaxRecvMsgSize(s.requestMax+overheadBytes),
+		grpc.UnaryInterceptor(s.interceptUnary), grpc.StreamInterceptor(s.interceptStream), grpc.MaxRecvMsgSize(s.requestMax+overheadBytes),
 		grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return errUnknownCall }),
 	)...)
 	s.register(server)
@@ -108,25 +108,24 @@ func (p *port) accept(l net.Listener) {
 			return
 		case err != nil:
 			time.Sleep(acceptPause)
-		case p.open.Load()+p.s.o.Others() >= p.s.o.Conf.Int("maxclients"):
+		case p.openConns.Load()+p.s.o.RedisClients() >= p.s.o.Conf.Int("maxclients"):
 			if c.Close(); !full {
 				p.s.o.Log.Warn("etcd-port closes new connections, since the node has as many as maxclients allows")
 			}
 			full = true
 		default:
 			full = false
-			p.open.Add(1)
-			go p.greet(c)
+			p.openConns.Add(1)
+			go p.dispatch(c)
 		}
 	}
 }
 
-// greet finds out the protocol of a connection. gRPC is HTTP/2, which begins with PRI. A client
-// that also offers HTTP/1.1 may send JSON as well, so the HTTP server gets its connection.
-func (p *port) greet(plain net.Conn) {
+// dispatch detects the protocol of a connection and passes it to the matching server. gRPC uses HTTP/2, which begins with PRI. A client that also offers HTTP/1.1 may send JSON too, so its connection goes to the HTTP server.
+func (p *port) dispatch(plain net.Conn) {
 	ip := plain.RemoteAddr().(*net.TCPAddr).IP
-	c := &conn{Conn: plain, from: &remote{plain.RemoteAddr(), ip.String(), ip.IsLoopback()}, first: make([]byte, 3)}
-	c.closed = sync.OnceFunc(func() { p.open.Add(-1) })
+	c := &conn{Conn: plain, from: &remote{plain.RemoteAddr(), ip.String(), ip.IsLoopback()}, prefix: make([]byte, 3)}
+	c.onClose = sync.OnceFunc(func() { p.openConns.Add(-1) })
 	offersHTTP1 := false
 	if p.s.o.TLS != nil {
 		config := p.s.o.TLS().Clone()
@@ -137,17 +136,17 @@ func (p *port) greet(plain net.Conn) {
 		}
 		c.Conn = tls.Server(plain, config)
 	}
-	c.SetDeadline(time.Now().Add(greetingMax))
-	if _, err := io.ReadFull(c.Conn, c.first); err != nil {
+	c.SetDeadline(time.Now().Add(handshakeTimeout))
+	if _, err := io.ReadFull(c.Conn, c.prefix); err != nil {
 		p.s.o.Log.Debug("a connection to etcd-port has ended before its first request", "from", c.from, "err", err)
 		c.Close()
 		return
 	}
 	c.SetDeadline(time.Time{})
-	if string(c.first) == "PRI" && !offersHTTP1 {
-		p.toGRPC.give(c)
+	if string(c.prefix) == "PRI" && !offersHTTP1 {
+		p.toGRPC.enqueue(c)
 	} else {
-		p.toHTTP.give(c)
+		p.toHTTP.enqueue(c)
 	}
 }
 
@@ -159,11 +158,11 @@ func (p *port) closeListeners() {
 
 func (p *port) close() {
 	p.closeListeners()
-	ctx, cancel := context.WithTimeout(context.Background(), closeMax)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	context.AfterFunc(ctx, p.grpc.Stop)
 	drained := make(chan struct{})
-	go func() { // it may outlast Close by greetingMax, since gRPC waits for clients that have not finished their greeting
+	go func() { // may outlive Close by handshakeTimeout, because gRPC waits for clients that are still in their handshake
 		p.grpc.GracefulStop()
 		close(drained)
 	}()
@@ -177,7 +176,7 @@ func (p *port) close() {
 	}
 }
 
-// remote is the address of a client, with what each of its calls needs to know of it.
+// remote is the address of a client, with the derived values that every call needs.
 type remote struct {
 	net.Addr
 	host  string
@@ -186,7 +185,7 @@ type remote struct {
 
 type remoteKey struct{}
 
-// withRemote notes the client's address for the requests of an HTTP connection.
+// withRemote stores the client's address in the context of an HTTP connection.
 func withRemote(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, remoteKey{}, c.RemoteAddr())
 }
@@ -202,40 +201,40 @@ func remoteOf(ctx context.Context) *remote {
 // conn is a connection whose first bytes were read already.
 type conn struct {
 	net.Conn
-	from   *remote
-	first  []byte
-	closed func()
+	from    *remote
+	prefix  []byte
+	onClose func()
 }
 
 func (c *conn) RemoteAddr() net.Addr { return c.from }
 
 func (c *conn) Read(b []byte) (int, error) {
-	if len(c.first) == 0 {
+	if len(c.prefix) == 0 {
 		return c.Conn.Read(b)
 	}
-	n := copy(b, c.first)
-	c.first = c.first[n:]
+	n := copy(b, c.prefix)
+	c.prefix = c.prefix[n:]
 	return n, nil
 }
 
 func (c *conn) Close() error {
-	c.closed()
+	c.onClose()
 	return c.Conn.Close()
 }
 
-// handover is a listener that gets its connections from greet.
-type handover struct {
+// connListener is a net.Listener that receives its connections from dispatch.
+type connListener struct {
 	addr  net.Addr
 	conns chan net.Conn
 	done  chan struct{}
 	once  sync.Once
 }
 
-func newHandover(addr net.Addr) *handover {
-	return &handover{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
+func newConnListener(addr net.Addr) *connListener {
+	return &connListener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
 }
 
-func (h *handover) give(c net.Conn) {
+func (h *connListener) enqueue(c net.Conn) {
 	select {
 	case h.conns <- c:
 	case <-h.done:
@@ -243,7 +242,7 @@ func (h *handover) give(c net.Conn) {
 	}
 }
 
-func (h *handover) Accept() (net.Conn, error) {
+func (h *connListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-h.conns:
 		return c, nil
@@ -252,9 +251,9 @@ func (h *handover) Accept() (net.Conn, error) {
 	}
 }
 
-func (h *handover) Addr() net.Addr { return h.addr }
+func (h *connListener) Addr() net.Addr { return h.addr }
 
-func (h *handover) Close() error {
+func (h *connListener) Close() error {
 	h.once.Do(func() { close(h.done) })
 	return nil
 }

@@ -19,17 +19,17 @@ import (
 type sharedHandler struct {
 	grpc      *grpc.Server // needs the option readAhead; it must not be stopped gracefully, which panics
 	json      http.Handler
-	unreadMax int64 // bytes of a call that were received and not yet taken by its handler
+	unreadMax int64 // bytes per call that were received but not yet consumed by its handler
 }
 
 func (h *sharedHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor != 2 || !strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") || r.Header.Get("Origin") != "" {
-		h.json.ServeHTTP(w, r) // it refuses requests of web pages
+		h.json.ServeHTTP(w, r) // it rejects requests from web pages
 		return
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	body := &boundedBody{ReadCloser: r.Body, ctx: ctx, cancel: cancel, max: h.unreadMax, taken: make(chan struct{}, 1)}
+	body := &boundedBody{ReadCloser: r.Body, ctx: ctx, cancel: cancel, max: h.unreadMax, consumed: make(chan struct{}, 1)}
 	r = r.WithContext(context.WithValue(ctx, bodyKey{}, body))
 	r.Body = body
 	h.grpc.ServeHTTP(w, r)
@@ -39,11 +39,11 @@ func (h *sharedHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // it arrives, and would buffer without limit for a handler that is slower than its client.
 type boundedBody struct {
 	io.ReadCloser
-	ctx    context.Context
-	cancel context.CancelFunc
-	max    int64
-	unread atomic.Int64
-	taken  chan struct{}
+	ctx      context.Context
+	cancel   context.CancelFunc
+	max      int64
+	unread   atomic.Int64
+	consumed chan struct{}
 }
 
 type bodyKey struct{}
@@ -51,7 +51,7 @@ type bodyKey struct{}
 func (b *boundedBody) Read(p []byte) (int, error) {
 	for b.unread.Load() >= b.max {
 		select {
-		case <-b.taken:
+		case <-b.consumed:
 		case <-b.ctx.Done():
 			return 0, b.ctx.Err()
 		}
@@ -66,7 +66,7 @@ func (b *boundedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// readAhead is a stats.Handler that tells a call's boundedBody what the handler has taken.
+// readAhead is a stats.Handler that reports to a call's boundedBody how much the handler has consumed.
 type readAhead struct{}
 
 func (readAhead) HandleRPC(ctx context.Context, s stats.RPCStats) {
@@ -74,7 +74,7 @@ func (readAhead) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	if body, ok := ctx.Value(bodyKey{}).(*boundedBody); ok && isMessage {
 		body.unread.Add(-int64(message.WireLength))
 		select {
-		case body.taken <- struct{}{}:
+		case body.consumed <- struct{}{}:
 		default:
 		}
 	}

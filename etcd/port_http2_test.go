@@ -14,7 +14,7 @@ func TestBodyIsReadOnlyAsFastAsItIsTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		source := strings.NewReader(strings.Repeat("x", 100))
-		body := &boundedBody{ReadCloser: io.NopCloser(source), ctx: ctx, cancel: cancel, max: 10, taken: make(chan struct{}, 1)}
+		body := &boundedBody{ReadCloser: io.NopCloser(source), ctx: ctx, cancel: cancel, max: 10, consumed: make(chan struct{}, 1)}
 		go func() {
 			for err := error(nil); err == nil; {
 				_, err = body.Read(make([]byte, 1))

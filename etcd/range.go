@@ -17,40 +17,39 @@ import (
 	"github.com/redoubt-db/redoubt/txn"
 )
 
-// This file has the reads. Each is as of one revision, so it can release the store's lock between steps. At a revision only a tombstone ends a key.
-// So a key that is past its deadline stays in lists until watches are told of its deletion.
+// This file has the reads. Each read is at one revision, so it can release the store's lock between steps. At a revision, only a tombstone removes a key. So an expired key still appears in results until watches are notified of its deletion.
 
 const (
-	stepKeys   = 1000    // passed under one hold of the lock
-	stepBytes  = 1 << 20 // of keys and values in one step, about; a step is also a message of RangeStream
-	entryBytes = 150     // memory of one key in a reply, beside its name and value
-	replyShare = 4       // the replies that are being gathered may take this part of the node's memory
-	readTries  = 3       // of a read of the newest revision that compaction overtakes
+	stepKeys     = 1000    // keys visited per acquisition of the lock
+	stepBytes    = 1 << 20 // approximate size of the keys and values in one step; a step is also one RangeStream message
+	entryBytes   = 150     // memory per key in a reply, in addition to its name and value
+	replyShare   = 4       // replies being built may use 1/replyShare of the node's memory
+	readAttempts = 3       // for a read of the newest revision, if that is compacted during the read
 )
 
-// reading is one call's view of the store.
-type reading struct {
-	s      *Service
-	ctx    context.Context
-	newest uint64
-	floor  uint64
-	taken  int64 // its part of Service.replies
+// readView is one call's view of the store.
+type readView struct {
+	s             *Service
+	ctx           context.Context
+	newest        uint64
+	floor         uint64
+	reservedBytes int64 // its share of Service.replyBytes
 }
 
 // read calls fn with a view of the newest revision.
-func (s *Service) read(ctx context.Context, serializable bool, fn func(*reading) error) (err error) {
+func (s *Service) read(ctx context.Context, serializable bool, fn func(*readView) error) (err error) {
 	if !serializable {
 		if err := s.awaitCurrent(ctx); err != nil {
 			return err
 		}
 	}
-	r := reading{s: s, ctx: ctx}
+	r := readView{s: s, ctx: ctx}
 	defer r.release()
-	for range readTries {
-		if r.newest, r.floor, err = s.newest(ctx); err == nil {
+	for range readAttempts {
+		if r.newest, r.floor, err = s.newestRevision(ctx); err == nil {
 			err = fn(&r)
 		}
-		if err != errOvertaken {
+		if err != errCompactedDuringRead {
 			break
 		}
 		r.release()
@@ -58,30 +57,30 @@ func (s *Service) read(ctx context.Context, serializable bool, fn func(*reading)
 	return err
 }
 
-func (r *reading) take(bytes int) error {
-	r.taken += int64(bytes)
-	all, memory := r.s.replies.Add(int64(bytes)), r.s.o.Memory
-	if r.taken > math.MaxInt32 || r.taken > stepBytes && memory > 0 && all > memory/replyShare {
+func (r *readView) reserve(bytes int) error {
+	r.reservedBytes += int64(bytes)
+	all, memory := r.s.replyBytes.Add(int64(bytes)), r.s.o.Memory
+	if r.reservedBytes > math.MaxInt32 || r.reservedBytes > stepBytes && memory > 0 && all > memory/replyShare {
 		return errReplyTooLarge
 	}
 	return nil
 }
 
-func (r *reading) release() {
-	r.s.replies.Add(-r.taken)
-	r.taken = 0
+func (r *readView) release() {
+	r.s.replyBytes.Add(-r.reservedBytes)
+	r.reservedBytes = 0
 }
 
-// cursor walks over the strings of a span in steps.
+// cursor iterates over the string keys of a span in steps.
 type cursor struct {
-	*reading
-	rev   uint64
-	asked bool             // the client has named the revision
-	rest  keyspace.KeySpan // From is nil at the end
+	*readView
+	rev           uint64
+	fixedRevision bool             // the read cannot restart at a newer revision
+	rest          keyspace.KeySpan // From is nil at the end
 }
 
-// open returns a cursor as of a revision. 0 or less is the newest.
-func (r *reading) open(span keyspace.KeySpan, rev int64) (cursor, error) {
+// open returns a cursor at a revision. 0 or less selects the newest.
+func (r *readView) open(span keyspace.KeySpan, rev int64) (cursor, error) {
 	switch {
 	case rev <= 0:
 		return cursor{r, r.newest, false, span}, nil
@@ -93,14 +92,14 @@ func (r *reading) open(span keyspace.KeySpan, rev int64) (cursor, error) {
 	return cursor{r, uint64(rev), true, span}, nil
 }
 
-func (c *cursor) ended() bool { return c.rest.From == nil }
+func (c *cursor) done() bool { return c.rest.From == nil }
 
 // step runs work under the lock.
 func (c *cursor) step(work func(mvcc.View, mvcc.Keyspace)) error {
 	if c.ctx.Err() != nil {
 		return context.Cause(c.ctx)
 	}
-	return c.explain(c.s.locked(func(space *keyspace.Space) error {
+	return c.translateError(c.s.withReadLock(func(space *keyspace.Space) error {
 		v, err := space.Store.At(c.rev)
 		if err == nil {
 			work(v, v.Keyspace(c.s.db))
@@ -109,15 +108,15 @@ func (c *cursor) step(work func(mvcc.View, mvcc.Keyspace)) error {
 	}))
 }
 
-func (c *cursor) explain(err error) error {
-	if !c.asked && errors.Is(err, mvcc.ErrCompacted) {
-		return errOvertaken
+func (c *cursor) translateError(err error) error {
+	if !c.fixedRevision && errors.Is(err, mvcc.ErrCompacted) {
+		return errCompactedDuringRead
 	}
 	return err
 }
 
-// next returns the strings of the next step, which may be none, and are not more than most. It reads cold values without the lock.
-func (c *cursor) next(most int64, values bool) (list []*mvccpb.KeyValue, err error) {
+// next returns the string keys of the next step: at most limit, and possibly none. It reads cold values without holding the lock.
+func (c *cursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, err error) {
 	var cold map[*mvccpb.KeyValue]mvcc.Item
 	size := 0
 	add := func(it *mvcc.Item) bool {
@@ -133,7 +132,7 @@ func (c *cursor) next(most int64, values bool) (list []*mvccpb.KeyValue, err err
 			cold[kv] = *it
 		}
 		list = append(list, kv)
-		return int64(len(list)) < most && size < stepBytes
+		return int64(len(list)) < limit && size < stepBytes
 	}
 	err = c.step(func(v mvcc.View, ks mvcc.Keyspace) {
 		if !c.rest.One {
@@ -145,11 +144,11 @@ func (c *cursor) next(most int64, values bool) (list []*mvccpb.KeyValue, err err
 		}
 		c.rest.From = nil
 	})
-	if err = cmp.Or(err, c.take(size)); err != nil || cold == nil {
+	if err = cmp.Or(err, c.reserve(size)); err != nil || cold == nil {
 		return list, err
 	}
 	err = errNoState
-	_ = c.s.o.Machine.Beside(func(space *keyspace.Space) error { // it fails only without a state
+	_ = c.s.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
 		for kv, it := range cold {
 			if kv.Value, err = space.Store.View().Load(it); err != nil {
 				break
@@ -157,16 +156,16 @@ func (c *cursor) next(most int64, values bool) (list []*mvccpb.KeyValue, err err
 		}
 		return nil
 	})
-	return list, c.explain(err)
+	return list, c.translateError(err)
 }
 
-// count passes the remaining strings, and returns their number.
+// count skips the remaining string keys, and returns their number.
 func (c *cursor) count() (total int64, err error) {
-	if c.rest.One && !c.ended() {
+	if c.rest.One && !c.done() {
 		list, err := c.next(1, false)
 		return int64(len(list)), err
 	}
-	for err == nil && !c.ended() {
+	for err == nil && !c.done() {
 		err = c.step(func(v mvcc.View, ks mvcc.Keyspace) {
 			var n int64
 			n, c.rest.From = v.CountStrings(ks, c.rest.From, c.rest.To, stepKeys)
@@ -176,22 +175,22 @@ func (c *cursor) count() (total int64, err error) {
 	return total, err
 }
 
-// rangeOf answers a Range. If send is not nil, it gets the first keys in parts, and the reply has only the last ones.
-func (r *reading) rangeOf(q *pb.RangeRequest, send func([]*mvccpb.KeyValue) error) (*pb.RangeResponse, error) {
+// rangeOf answers a Range. If send is not nil, it receives the keys in parts, and the reply contains only the last part.
+func (r *readView) rangeOf(q *pb.RangeRequest, send func([]*mvccpb.KeyValue) error) (*pb.RangeResponse, error) {
 	c, err := r.open(spanOf(q.Key, q.RangeEnd), q.Revision)
 	if err != nil {
 		return nil, err
 	}
 	reply := &pb.RangeResponse{Header: r.s.header(r.newest)}
-	for most := keysNeeded(q); reply.Count < most && !c.ended(); {
-		if send != nil && isPlain(q) && len(reply.Kvs) > 0 {
+	for limit := keysNeeded(q); reply.Count < limit && !c.done(); {
+		if send != nil && isKeyOrdered(q) && len(reply.Kvs) > 0 {
 			if err := send(reply.Kvs); err != nil {
 				return nil, err
 			}
-			reply.Kvs, c.asked = nil, true // the read cannot begin again at another revision
+			reply.Kvs, c.fixedRevision = nil, true // the read can no longer restart at another revision
 			r.release()
 		}
-		list, err := c.next(most-reply.Count, needsValues(q))
+		list, err := c.next(limit-reply.Count, needsValues(q))
 		if err != nil {
 			return nil, err
 		}
@@ -199,16 +198,16 @@ func (r *reading) rangeOf(q *pb.RangeRequest, send func([]*mvccpb.KeyValue) erro
 	}
 	rest, err := c.count()
 	reply.Count += rest
-	arrange(q, reply)
+	filterAndSort(q, reply)
 	return reply, err
 }
 
-// holds makes a compare.
-func (r *reading) holds(compare *txn.Compare) (bool, error) {
-	own := reading{s: r.s, ctx: r.ctx}
+// evalCompare reports whether a comparison is true.
+func (r *readView) evalCompare(compare *txn.Compare) (bool, error) {
+	own := readView{s: r.s, ctx: r.ctx}
 	defer own.release()
 	holds := compare.HoldsForNone()
-	for c := (cursor{reading: &own, rev: r.newest, rest: compare.Span}); !c.ended(); own.release() {
+	for c := (cursor{readView: &own, rev: r.newest, rest: compare.Span}); !c.done(); own.release() {
 		list, err := c.next(stepKeys, compare.Field == txn.Value)
 		if err != nil {
 			return false, err
@@ -224,12 +223,12 @@ func (r *reading) holds(compare *txn.Compare) (bool, error) {
 	return holds, nil
 }
 
-// txnOf answers a Txn that writes in no branch.
-func (r *reading) txnOf(q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
+// txnOf answers a Txn that has no writes in any branch.
+func (r *readView) txnOf(q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
 	reply = &pb.TxnResponse{Header: r.s.header(r.newest), Succeeded: true}
 	for i := 0; i < len(q.Compare) && reply.Succeeded; i++ {
 		c := compareOf(q.Compare[i])
-		if reply.Succeeded, err = r.holds(&c); err != nil {
+		if reply.Succeeded, err = r.evalCompare(&c); err != nil {
 			return nil, err
 		}
 	}
@@ -252,8 +251,8 @@ func (r *reading) txnOf(q *pb.TxnRequest) (reply *pb.TxnResponse, err error) {
 	return reply, nil
 }
 
-// isPlain reports whether a Range asks for keys in their own order, without a filter.
-func isPlain(q *pb.RangeRequest) bool {
+// isKeyOrdered reports whether a Range asks for keys in ascending key order, without a filter.
+func isKeyOrdered(q *pb.RangeRequest) bool {
 	return q.SortTarget == pb.RangeRequest_KEY && q.SortOrder != pb.RangeRequest_DESCEND &&
 		q.MinModRevision|q.MaxModRevision|q.MinCreateRevision|q.MaxCreateRevision == 0
 }
@@ -263,7 +262,7 @@ func keysNeeded(q *pb.RangeRequest) int64 {
 	switch {
 	case q.CountOnly:
 		return 0
-	case q.Limit > 0 && isPlain(q):
+	case q.Limit > 0 && isKeyOrdered(q):
 		return q.Limit
 	}
 	return math.MaxInt64
@@ -273,13 +272,13 @@ func needsValues(q *pb.RangeRequest) bool {
 	return !q.KeysOnly || q.SortTarget == pb.RangeRequest_VALUE
 }
 
-// arrange filters, sorts and cuts a reply that has the keys needed and the count.
-func arrange(q *pb.RangeRequest, reply *pb.RangeResponse) {
-	if isPlain(q) || q.CountOnly {
+// filterAndSort applies the filters, sort order and limit to a reply that already has the needed keys and the count.
+func filterAndSort(q *pb.RangeRequest, reply *pb.RangeResponse) {
+	if isKeyOrdered(q) || q.CountOnly {
 		reply.More = !q.CountOnly && reply.Count > keysNeeded(q)
 		return
 	}
-	outside := func(n, least, most int64) bool { return n < least || most != 0 && n > most }
+	outside := func(n, lo, hi int64) bool { return n < lo || hi != 0 && n > hi }
 	list := slices.DeleteFunc(reply.Kvs, func(kv *mvccpb.KeyValue) bool {
 		return outside(kv.ModRevision, q.MinModRevision, q.MaxModRevision) || outside(kv.CreateRevision, q.MinCreateRevision, q.MaxCreateRevision)
 	})

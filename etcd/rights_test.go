@@ -44,7 +44,7 @@ func TestLeaseOfAnotherUser(t *testing.T) {
 	n := start(t)
 	n.Want("ACL SETUSER a on >p ~a/* db=0 +get +set +lease", "OK")
 	n.Want("ACL SETUSER b on >p ~b/* %R~a/* +get +set +lease", "OK")
-	n.Say("LEASE GRANT 600000 ID 7")
+	n.Run("LEASE GRANT 600000 ID 7")
 	a, _ := n.as("a")
 	b, _ := n.as("b")
 	put := func(key string) *pb.PutRequest { return &pb.PutRequest{Key: []byte(key), Lease: 7} }
@@ -59,10 +59,10 @@ func TestLeaseOfAnotherUser(t *testing.T) {
 	n.is(message(b.Txn(b.ctx, outer)), permissionDenied)
 	n.Want("EXISTS b/1", "(integer) 0")
 
-	n.Say("SELECT 1")
-	n.Say("SET a/1 v LEASE 7")
+	n.Run("SELECT 1")
+	n.Run("SET a/1 v LEASE 7")
 	n.is(renew(a.keepAlives(), 7), permissionDenied)
-	n.Say("FLUSHDB")
+	n.Run("FLUSHDB")
 	n.is(renew(a.keepAlives(), 7), "")
 }
 
@@ -71,7 +71,7 @@ func TestLeasesBeforeAllMembersCheckThem(t *testing.T) {
 	n := open(t, uint64(keyspace.SemanticsOfRelease4-1))
 	n.Client = talk.Dial(t, n.redis)
 	n.Want("ACL SETUSER b on >p ~b/* +set +lease +eval", "OK")
-	n.Say("LEASE GRANT 600000 ID 7")
+	n.Run("LEASE GRANT 600000 ID 7")
 	n.Want("SET a/1 v LEASE 7", "OK")
 	b, _ := n.as("b")
 	n.is(message(b.Put(b.ctx, &pb.PutRequest{Key: []byte("b/1"), Lease: 7}))+renew(b.keepAlives(), 7), "")
@@ -113,7 +113,7 @@ func (s *jsonStream) next() string {
 
 func TestStreamsEndWithTheirLogin(t *testing.T) {
 	n := start(t)
-	n.Say("LEASE GRANT 600000 ID 7")
+	n.Run("LEASE GRANT 600000 ID 7")
 	for _, c := range []struct{ user, change, want string }{
 		{"u", "ACL SETUSER u resetpass >other", invalidToken},
 		{"u", "ACL SETUSER u off", invalidToken},
@@ -133,8 +133,8 @@ func TestStreamsEndWithTheirLogin(t *testing.T) {
 			t.Fatalf("before %s: %s", c.change, got)
 		}
 
-		n.Say(c.change)
-		n.Say("SET k secret")
+		n.Run(c.change)
+		n.Run("SET k secret")
 		create := &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 1}
 		_ = creates.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}) // next reports the error
 		io.WriteString(jsonRenewals.requests, `{"ID":7}`)
@@ -149,7 +149,7 @@ func TestStreamsEndWithTheirLogin(t *testing.T) {
 func TestStreamsFollowTheRights(t *testing.T) {
 	n := start(t, "--etcd-progress-interval", "100")
 	n.Want("ACL SETUSER u on >p ~* +@all", "OK")
-	n.Say("LEASE GRANT 600000 ID 7")
+	n.Run("LEASE GRANT 600000 ID 7")
 	for i := range 16 {
 		n.is(n.put(fmt.Sprint("k", i), strings.Repeat("x", 1<<20)), "")
 	}

@@ -17,8 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// The users are those of Redis' clients. A token is a user's name, and a signature over that name and the hashes of the user's passwords. It is made
-// with a key of the group. So every node accepts it, also after a restart, until the passwords change or the user is switched off.
+// etcd clients have the same users as Redis clients. A token consists of a user's name and a signature over that name and the user's password hashes. The signing key belongs to the group, so every node accepts the token, even after a restart, until the passwords change or the user is disabled.
 
 // nodeName is recorded with the changes that the service makes on its own.
 const nodeName = "etcd-port"
@@ -28,7 +27,7 @@ type caller struct {
 	account  *accounts.Account
 	commands *acl.Commands
 	db       uint32
-	name     string // is recorded with the changes
+	name     string // recorded with the caller's changes
 	token    string // empty if the client has not logged in
 
 	verified atomic.Pointer[acl.User] // the version of the user for which checkLogin last succeeded
@@ -39,20 +38,20 @@ type callerKey struct{}
 func callerOf(ctx context.Context) *caller { return ctx.Value(callerKey{}).(*caller) }
 
 func (s *Service) identify(ctx context.Context, from *remote) (*caller, error) {
-	c := &caller{account: s.o.Users.Normal(), commands: s.o.Users.Commands, db: s.db, name: from.host}
+	c := &caller{account: s.o.Users.DefaultAccount(), commands: s.o.Users.Commands, db: s.db, name: from.host}
 	tokens := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)
 	if len(tokens) == 0 {
 		tokens = metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)
 	}
 	if len(tokens) == 0 || tokens[0] == "" {
-		if !s.o.Users.Open() {
+		if !s.o.Users.NeedsNoPassword() {
 			return nil, rpctypes.ErrGRPCUserEmpty
 		}
 		return c, nil
 	}
 	c.token = strings.TrimPrefix(tokens[0], "Bearer ")
 	if c.account = s.accountOf(c.token); c.account == nil && s.awaitCurrent(ctx) == nil {
-		c.account = s.accountOf(c.token) // the node that gave it may have been ahead of this one
+		c.account = s.accountOf(c.token) // the node that issued the token may have been ahead of this one
 	}
 	if c.account == nil {
 		return nil, rpctypes.ErrGRPCInvalidAuthToken
@@ -103,7 +102,7 @@ func tokenOf(u *acl.User, key string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(u.Name)) + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// Authenticate returns a token. If there is no such user and none is needed, its error tells the client to go on without a token.
+// Authenticate returns a token. If the user does not exist and no login is required, the error tells the client to continue without a token.
 func (a *api) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if err := a.awaitCurrent(ctx); err != nil {
 		return nil, err
@@ -114,12 +113,12 @@ func (a *api) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.
 		user = account.User()
 	}
 	switch {
-	case user == nil && users.Open():
+	case user == nil && users.NeedsNoPassword():
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	case user == nil || !user.Admits([]byte(r.Password)):
 		return nil, rpctypes.ErrGRPCAuthFailed
 	}
-	// A node that has always been alone has no key yet.
+	// A node that has never had other members has no key yet.
 	err := a.poll(ctx, func() bool {
 		users.Review(true, func(work func()) { work() })
 		return users.MembersKey() != ""
@@ -127,19 +126,19 @@ func (a *api) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
-	return &pb.AuthenticateResponse{Header: a.headerNow(), Token: tokenOf(user, users.MembersKey())}, nil
+	return &pb.AuthenticateResponse{Header: a.currentHeader(), Token: tokenOf(user, users.MembersKey())}, nil
 }
 
-// AuthStatus tells whether clients have to log in.
+// AuthStatus reports whether clients must log in.
 func (a *api) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
-	reply := &pb.AuthStatusResponse{Header: a.headerNow(), Enabled: !a.o.Users.Open()}
-	return reply, a.locked(func(space *keyspace.Space) error {
+	reply := &pb.AuthStatusResponse{Header: a.currentHeader(), Enabled: !a.o.Users.NeedsNoPassword()}
+	return reply, a.withReadLock(func(space *keyspace.Space) error {
 		reply.AuthRevision = space.UsersSerial()
 		return nil
 	})
 }
 
-func (c *caller) mayRun(command string) error { return c.judge(command, nil, nil) }
+func (c *caller) mayRun(command string) error { return c.checkACL(command, nil, nil) }
 
 func (c *caller) mayRead(s keyspace.KeySpan) error {
 	if s.One {
@@ -148,7 +147,7 @@ func (c *caller) mayRead(s keyspace.KeySpan) error {
 	return c.mayUse("revision|range", s, acl.ReadKey)
 }
 
-// mayWrite checks a write, which may also return what it replaces.
+// mayWrite checks the permission for a write. prev says that the write also returns the previous values.
 func (c *caller) mayWrite(command string, s keyspace.KeySpan, prev bool) error {
 	if prev {
 		return c.mayUse(command, s, acl.ReadKey|acl.WriteKey)
@@ -163,10 +162,10 @@ func (c *caller) mayUse(command string, s keyspace.KeySpan, need acl.Access) err
 	if !s.One {
 		need |= acl.Span
 	}
-	return c.judge(command, [][]byte{nil, nil, s.From, s.To}, []acl.Use{{At: 2, For: need}}) // a rule about a first argument must not see the key
+	return c.checkACL(command, [][]byte{nil, nil, s.From, s.To}, []acl.Use{{At: 2, For: need}}) // a rule about a first argument must not see the key
 }
 
-func (c *caller) judge(command string, args [][]byte, uses []acl.Use) error {
+func (c *caller) checkACL(command string, args [][]byte, uses []acl.Use) error {
 	rights := c.account.Rights()
 	if rights == nil {
 		return nil

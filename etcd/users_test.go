@@ -23,8 +23,8 @@ func TestUsers(t *testing.T) {
 	redis := talk.Dial(t, n.redis)
 	n.Want("CONFIG SET requirepass main", "OK")
 	n.Want("ACL SETUSER app on >secret ~app/* %R~shared/* %W~drop/* +@all -@dangerous", "OK")
-	n.Say("LEASE GRANT 600000 ID 7")
-	n.Say("SET other 1 LEASE 7")
+	n.Run("LEASE GRANT 600000 ID 7")
+	n.Run("SET other 1 LEASE 7")
 	n.is(n.put("app/a", "1"), "etcdserver: user name is empty")
 
 	auth, leases := pb.NewAuthClient(n.conn), pb.NewLeaseClient(n.conn)
@@ -56,7 +56,7 @@ func TestUsers(t *testing.T) {
 		}
 	}
 
-	redis.Say("AUTH app secret")
+	redis.Run("AUTH app secret")
 	redis.Contains("REVISION RANGE app/ app0", "app/a")
 	redis.Contains("TXN IFRANGE shared/ shared0 MOD = 0 THEN DELRANGE drop/ drop0 GET app/a", "app/a")
 	for _, line := range []string{`REVISION RANGE app/ ""`, "AT 2 REVISION RANGE app/ p", "TXN ELSE TXN THEN COUNT app/ p END", "TXN THEN DEL drop/a PREV", "TXN THEN SET shared/a 1"} {
@@ -68,10 +68,10 @@ func TestUsers(t *testing.T) {
 	n.Want("ACL SETUSER app db=0", "OK")
 	n.is(n.put("drop/a", "2"), "")
 
-	n.Say("ACL SETUSER app resetkeys")
-	n.Say("SET app/a 2")
+	n.Run("ACL SETUSER app resetkeys")
+	n.Run("SET app/a 2")
 	n.is(w.next(), "rpc error: code = PermissionDenied desc = "+permissionDenied)
-	n.Say("ACL SETUSER app allkeys resetpass >new")
+	n.Run("ACL SETUSER app allkeys resetpass >new")
 	n.is(n.put("app/a", "1"), invalidToken)
 }
 
@@ -114,14 +114,14 @@ func TestLimitsOfThePort(t *testing.T) {
 	if got, _ := io.ReadAll(beyond); len(got) > 0 {
 		t.Errorf("a connection beyond maxclients gets %q", got)
 	}
-	talk.DialWire(t, n.redis).HearsPlain("ERR max number of clients reached")
+	talk.DialWire(t, n.redis).ExpectPlain("ERR max number of clients reached")
 	io.WriteString(more, `{"cancel_request":{}} nonsense`)
 	more.Close()
 	if all := string(must(io.ReadAll(stream.Body))); !strings.Contains(all, `"canceled":true`) || !strings.Contains(all, `"error"`) {
 		t.Errorf("the stream says %s", all)
 	}
 
-	n.Say("CONFIG SET maxclients 10")
+	n.Run("CONFIG SET maxclients 10")
 	page := must(http.NewRequest("POST", "http://"+n.address+"/v3/kv/deleterange", strings.NewReader(`{"key":"YQ=="}`)))
 	page.Header.Set("Origin", "null")
 	r := must(http.DefaultClient.Do(page))

@@ -11,27 +11,27 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file takes writes to the log, under the same limits as those of Redis' clients.
+// This file proposes writes, under the same limits as the writes of Redis clients.
 
 // outcome delivers the reply to a write, or nil if its batch has failed.
 type outcome chan []byte
 
-// write runs a command that may add that many keys or leases, and returns its reply.
-func (s *Service) write(ctx context.Context, adds int, w words) (answer, error) {
+// write runs a command and returns its reply. adds is the number of keys or leases that it may create.
+func (s *Service) write(ctx context.Context, adds int, w commandArgs) (replyReader, error) {
 	o, err := s.start(ctx, adds, w)
 	if err != nil {
-		return answer{}, err
+		return replyReader{}, err
 	}
 	return await(ctx, o)
 }
 
 // start is write without waiting for the reply.
-func (s *Service) start(ctx context.Context, adds int, w words) (outcome, error) {
+func (s *Service) start(ctx context.Context, adds int, w commandArgs) (outcome, error) {
 	size, writer := int64(sm.RequestSize(w)), s.o.Writer
 	if size > int64(s.requestMax) || size > s.o.Conf.Bytes("max-request-size") {
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
-	grows, room := int64(0), commit.Roomy
+	grows, admission := int64(0), commit.Admitted
 	if adds > 0 {
 		if refusal := writer.Guard.Refusal(); !refusal.IsNone() {
 			return nil, errorOfReply(string(refusal.Text()))
@@ -40,15 +40,15 @@ func (s *Service) start(ctx context.Context, adds int, w words) (outcome, error)
 	}
 	err := s.poll(ctx, func() bool {
 		if grows > 0 && writer.Evicts() {
-			room = writer.JudgeRoom(grows)
+			admission = writer.CheckAdmission(grows)
 		}
-		held := string(w[0]) == command.EtcdTxn && s.o.HoldsDatabase(s.db) // keep-alives must not wait
-		return room != commit.Unknown && !held && !s.o.Paused()
+		locked := string(w[0]) == command.EtcdTxn && s.o.DatabaseLocked(s.db) // keep-alives must not wait
+		return admission != commit.MustWait && !locked && !s.o.Paused()
 	})
 	switch {
 	case err != nil:
 		return nil, err
-	case room == commit.Full:
+	case admission == commit.Refused:
 		return nil, rpctypes.ErrGRPCNoSpace
 	case writer.Batcher.Busy():
 		return nil, rpctypes.ErrGRPCRequestTooManyRequests
@@ -56,7 +56,7 @@ func (s *Service) start(ctx context.Context, adds int, w words) (outcome, error)
 	return s.submit(callerOf(ctx).name, grows, w), nil
 }
 
-func (s *Service) submit(client string, grows int64, w words) outcome {
+func (s *Service) submit(client string, grows int64, w commandArgs) outcome {
 	o := make(outcome, 1)
 	s.o.Writer.SubmitGrowing(client, s.db, w, grows, func(reply []byte, failed bool) {
 		if failed {
@@ -67,17 +67,17 @@ func (s *Service) submit(client string, grows int64, w words) outcome {
 	return o
 }
 
-func await(ctx context.Context, o outcome) (answer, error) {
+func await(ctx context.Context, o outcome) (replyReader, error) {
 	select {
 	case reply := <-o:
 		switch {
 		case reply == nil:
-			return answer{}, rpctypes.ErrGRPCTimeout
+			return replyReader{}, rpctypes.ErrGRPCTimeout
 		case reply[0] == '-':
-			return answer{}, errorOfReply(string(bytes.TrimSpace(reply[1:])))
+			return replyReader{}, errorOfReply(string(bytes.TrimSpace(reply[1:])))
 		}
-		return answer{rest: reply}, nil
+		return replyReader{rest: reply}, nil
 	case <-ctx.Done():
-		return answer{}, context.Cause(ctx)
+		return replyReader{}, context.Cause(ctx)
 	}
 }

@@ -16,37 +16,33 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// When a new node starts for the first time, it imports the files that redis-server left in the data directory. So Redoubt can replace redis-server in place.
-// The import writes the keys of an RDB file directly into the store, and sends commands through the log. The node serves no client before the import ends.
-// During the import, a marker file in the directory shows that the data are incomplete. If the node crashes, the next start removes the stored part and begins
-// the import again.
+// When a new node starts for the first time, it imports the files that redis-server left in the data directory, so Redoubt can replace redis-server in place. The import writes the keys of an RDB file directly into the store, and sends commands through the log. The node serves no clients until the import is complete. During the import, a marker file in the directory shows that the data is incomplete. If the node crashes, the next startup removes the partial data and restarts the import.
 
 // Limits of an import.
 const (
-	importBytesMax = 4 << 20         // bytes of commands in the log that are not applied yet: a slow machine must apply them within write-timeout
-	importReport   = 5 * time.Second // time between two progress messages in the server's log
+	importBytesMax   = 4 << 20         // bytes of commands in the log that are not applied yet: a slow machine must apply them within write-timeout
+	progressLogEvery = 5 * time.Second // time between two progress messages in the server's log
 )
 
-// files is the state of the import from the files of a redis-server.
-type files struct {
-	source    *redisdir.Source // nil if there is nothing to import
-	given     bool             // Options.Import of the server names the files; otherwise they were looked for in the data directory
-	began     time.Time
-	importing atomic.Bool
+// fileImport is the state of the import from the files of a redis-server.
+type fileImport struct {
+	source       *redisdir.Source // nil if there is nothing to import
+	explicitPath bool             // Options.Import of the server names the files; otherwise they were looked for in the data directory
+	began        time.Time
+	pending      atomic.Bool
 }
 
-// Importing reports whether an import is pending or running. The node serves no client until it ends.
-func (n *Intake) Importing() bool { return n.files.importing.Load() }
+// Importing reports whether an import is pending or running. The node serves no clients until it completes.
+func (n *Importer) Importing() bool { return n.files.pending.Load() }
 
-// Find decides whether the node imports files of a redis-server. If so, it marks dir as incomplete until the import ends. given is the path of the files; if it
-// is empty, Find looks for them in dir. own says that the node already has data or belongs to a cluster: then nothing is imported.
-func (n *Intake) Find(dir, given string, own bool) error {
+// Find decides whether the node imports files of a redis-server. If so, it marks dir as incomplete until the import completes. given is the path of the files; if it is empty, Find looks for them in dir. hasDataReply says that the node already has data or belongs to a group, in which case nothing is imported.
+func (n *Importer) Find(dir, given string, hasData bool) error {
 	view := n.Conf.View()
 	primary := view.List("replicaof")
-	follows := len(primary) == 2 && !own && view.String("join") == ""
-	if follows {
+	replicates := len(primary) == 2 && !hasData && view.String("join") == ""
+	if replicates {
 		address := net.JoinHostPort(primary[0], primary[1])
-		n.first.Store(&address)
+		n.initialSource.Store(&address)
 	}
 	names := redisdir.Names{
 		Dump: view.String("dbfilename"), AppendFile: view.String("appendfilename"), AppendDir: view.String("appenddirname"),
@@ -55,10 +51,10 @@ func (n *Intake) Find(dir, given string, own bool) error {
 	var source *redisdir.Source
 	var ignored []string
 	var err error
-	switch n.files.given = given != ""; {
-	case !n.files.given:
+	switch n.files.explicitPath = given != ""; {
+	case !n.files.explicitPath:
 		source, ignored, err = redisdir.Find(dir, names)
-	case own:
+	case hasData:
 		ignored = []string{given} // not opened: the file may have been deleted since the first start
 	default:
 		if source, err = redisdir.At(given); err != nil {
@@ -73,37 +69,37 @@ func (n *Intake) Find(dir, given string, own bool) error {
 	}
 	shared := view.String("join") != "" || view.String("initial-cluster") != ""
 	switch {
-	case own || shared || follows || source == nil:
+	case hasData || shared || replicates || source == nil:
 		if source != nil {
 			ignored = append(ignored, source.Path)
 		}
 		why := "appendonly says so, as for redis-server"
-		if own {
+		if hasData {
 			why = "the data directory has data of its own"
-		} else if follows {
+		} else if replicates {
 			why = "the data come from the server of replicaof"
 		} else if shared {
 			why = "this node is one of several; `redoubt import` brings them into the running cluster"
 		}
-		n.Log.Info("Data of a redis-server are not read", "files", strings.Join(ignored, " "), "because", why)
+		n.Log.Info("Ignoring the data files of redis-server", "files", strings.Join(ignored, " "), "because", why)
 		return nil
 	}
 	source.Renames = n.renames()
 	n.files.source = source
-	n.files.importing.Store(true)
+	n.files.pending.Store(true)
 	return datadir.BeginImport(dir)
 }
 
 // ErrData is the error of a failed import. The node then does not start, because it must never serve an incomplete data set.
 type ErrData struct {
-	path  string
-	given bool // the path comes from Options.Import of the server
-	err   error
+	path         string
+	explicitPath bool // the path comes from Options.Import of the server
+	err          error
 }
 
 func (e *ErrData) Error() string {
 	text := "cannot import the data of redis-server: " + oneLine(e.err.Error())
-	if e.given {
+	if e.explicitPath {
 		return text
 	}
 	return fmt.Sprintf("%s; to start without them, move %s away", text, e.path)
@@ -111,77 +107,76 @@ func (e *ErrData) Error() string {
 
 func (e *ErrData) Unwrap() error { return e.err }
 
-// progress returns a function that logs the progress of reading, at most once per importReport.
-func (n *Intake) progress() func(redisdir.Report) {
-	said := time.Now()
+// progress returns a function that logs the progress of reading, at most once per progressLogEvery.
+func (n *Importer) progress() func(redisdir.Report) {
+	lastLog := time.Now()
 	return func(r redisdir.Report) {
-		if time.Since(said) >= importReport {
-			said = time.Now()
-			n.Log.Info("Reading the data of a redis-server", "MB", r.Bytes>>20, "keys", r.Keys, "commands", r.Commands)
+		if time.Since(lastLog) >= progressLogEvery {
+			lastLog = time.Now()
+			n.Log.Info("Importing the data of redis-server", "MB", r.Bytes>>20, "keys", r.Keys, "commands", r.Commands)
 		}
 	}
 }
 
 // Fill returns a function that writes the keys of the RDB file into the store of a new node. It returns nil if there is nothing to import. The keys do not go
 // through the log, because that takes several times as long. The rest of the data goes through the log: see Import.
-func (n *Intake) Fill() func(*mvcc.Store) error {
+func (n *Importer) Fill() func(*mvcc.Store) error {
 	source := n.files.source
 	if source == nil {
 		return nil
 	}
 	return func(store *mvcc.Store) error {
-		n.Log.Info("Reading the data of a redis-server", "from", source.Path)
+		n.Log.Info("Importing the data of redis-server", "from", source.Path)
 		n.files.began = time.Now()
 		now := n.Clock.Wall().UnixMilli()
 		err := keyspace.Fill(store, now, func(f *keyspace.Filler) error {
 			view := n.Conf.View()
 			for _, d := range conf.Directives() {
 				if d.Scope == conf.Cluster {
-					f.Use(d.Name, view.Canonical(d.Name))
+					f.Configure(d.Name, view.Canonical(d.Name))
 				}
 			}
 			_, err := source.ReadKeys(now, n.progress(), redisdir.Keys{Key: f.Key, String: f.String})
 			return err
 		})
-		if err == nil && source.Logged() {
-			err = sm.FollowFile(store, source.Path)
+		if err == nil && source.HasAOF() {
+			err = sm.ReplicateFromFile(store, source.Path)
 		}
 		if err != nil {
-			return &ErrData{source.Path, n.files.given, err}
+			return &ErrData{source.Path, n.files.explicitPath, err}
 		}
 		return nil
 	}
 }
 
-// Import sends the rest of the data through the log: the functions, and the commands that follow the RDB file. Fill has stored the keys before. Import then calls
-// base, which makes all imported data durable, and returns when the import is complete.
-func (n *Intake) Import(base func() error) error {
+// Import sends the rest of the data through the log: the functions, and the commands that follow the RDB file. Fill has already stored the keys. Import then calls persist, which makes all imported data durable, and returns when the import is complete.
+func (n *Importer) Import(persist func() error) error {
 	source := n.files.source
 	if source == nil {
 		return nil
 	}
 	n.files.source = nil
-	way := newImporting(n)
-	way.follows = source.Logged()
-	report, err := source.Read(n.Clock.Estimate(), n.progress(), way.send)
-	if err = errors.Join(err, way.wait()); err == nil && way.follows {
+	proposer := newCommandProposer(n)
+	proposer.positioned = source.HasAOF()
+	report, err := source.Read(n.Clock.Estimate(), n.progress(), proposer.send)
+	if err = errors.Join(err, proposer.wait()); err == nil && proposer.positioned {
 		err = n.control("END")
 	}
 	if err != nil {
-		return &ErrData{source.Path, n.files.given, err}
+		return &ErrData{source.Path, n.files.explicitPath, err}
 	}
-	if report.CutOff != "" {
-		n.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable", "at", report.CutOff)
+	if report.TruncatedAt != "" {
+		n.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable", "at", report.TruncatedAt)
 	}
-	if report.Passed > 0 {
-		n.Log.Warn("Values of modules were passed over: there are no modules here", "keys", report.Passed, "among them", strings.Join(printableNames(report.Modules), " "))
+	if report.SkippedModuleKeys > 0 {
+		n.Log.Warn("Skipped module values, because modules are not supported", "keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
-	if err := base(); err != nil {
+	if err := persist(); err != nil {
 		return fmt.Errorf("the data of redis-server are not on disk: %w", err)
 	}
-	n.Log.Info("The data of a redis-server are here", "from", source.Path, "keys", report.Keys-report.Expired-report.Passed, "commands", report.Commands,
+	n.Log.Info("Imported the data of redis-server", "from", source.Path, "keys", report.Keys-report.Expired-report.SkippedModuleKeys, "commands", report.Commands,
 		"functions", report.Functions, "expired", report.Expired, "took", time.Since(n.files.began).Round(time.Millisecond))
-	n.files.importing.Store(false)
+	n.files.pending.Store(false)
 	return datadir.EndImport(n.Conf.String("dir"))
 }
 
@@ -193,42 +188,42 @@ func printableNames(names []string) []string {
 	return shown
 }
 
-// importing sends commands through the log. It does not wait for one command before it sends the next.
-type importing struct {
-	node    *Intake
-	follows bool   // each command is proposed with its place in the file: see sm.FollowFile
-	place   uint64 // number of the file's commands that were sent
-	underWay
+// commandProposer sends commands through the log. It does not wait for one command before it sends the next.
+type commandProposer struct {
+	importer   *Importer
+	positioned bool   // each command is proposed with its position in the file: see sm.ReplicateFromFile
+	position   uint64 // number of the file's commands that were sent
+	inFlightLimiter
 }
 
-func newImporting(n *Intake) *importing {
-	i := &importing{node: n}
-	i.begin()
+func newCommandProposer(n *Importer) *commandProposer {
+	i := &commandProposer{importer: n}
+	i.initCond()
 	return i
 }
 
 // send proposes a command, and does not wait until it is applied. The returned error may belong to an earlier command.
-func (i *importing) send(c redisdir.Command) error {
-	if _, err := i.node.imports(c); err != nil {
+func (i *commandProposer) send(c redisdir.Command) error {
+	if _, err := i.importer.checkCommand(c); err != nil {
 		return err
 	}
 	size := sm.RequestSize(c.Args)
-	if err := i.enter(size); err != nil {
+	if err := i.acquire(size); err != nil {
 		return err
 	}
-	if i.follows {
-		i.place++
-		i.node.proposeFollowed(size+requestHead, 1, i.place-1, i.place, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, func(reply []byte, failed bool) {
-			i.leave(size, errorOf(reply, failed)) // the error already names the command
+	if i.positioned {
+		i.position++
+		i.importer.proposeReplicated(size+requestOverhead, 1, i.position-1, i.position, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, func(reply []byte, failed bool) {
+			i.release(size, errorOf(reply, failed)) // the error already names the command
 		})
 		return nil
 	}
-	i.node.Submit(sm.OriginImport, uint32(c.DB), c.Args, func(reply []byte, failed bool) {
+	i.importer.Submit(sm.OriginImport, uint32(c.DB), c.Args, func(reply []byte, failed bool) {
 		err := errorOf(reply, failed)
 		if err != nil && !failed {
 			err = fmt.Errorf("%.40q of the key %.100q: %w", c.Args[0], c.Args[min(1, len(c.Args)-1)], err)
 		}
-		i.leave(size, err)
+		i.release(size, err)
 	})
 	return nil
 }

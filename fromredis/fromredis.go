@@ -1,6 +1,4 @@
-// Package fromredis copies the data of a redis-server into a group. A new node can import the server's files when it starts. A running group can also follow a
-// running redis-server as its replica, while the users move their clients to the group. Commands from both sources go through the log. In the same way
-// a group can follow another group of Redoubt; both ends of that are here. The package does not deal with clients.
+// Package fromredis copies the data of a redis-server into a group. A new node can import the server's files at startup. A running group can also replicate from a running redis-server while users move their clients to the group. Commands from both sources go through the log. A group can replicate from another Redoubt group in the same way, and both ends of that are here. The package does not deal with clients.
 package fromredis
 
 import (
@@ -19,7 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Options holds the parts of the node that an Intake uses.
+// Options holds the parts of the node that an Importer uses.
 type Options struct {
 	Conf   *conf.Set
 	Log    *slog.Logger
@@ -35,20 +33,20 @@ type Options struct {
 	Propose func(size int, appendTo func(batch []byte) []byte, done commit.Decided)
 }
 
-// Intake imports the data of a redis-server on this node, or follows a running redis-server while this node leads the group.
-type Intake struct {
+// Importer imports the files of a redis-server on this node, or replicates from a source while this node leads the group.
+type Importer struct {
 	Options
-	machine *sm.Machine // nil until Join
-	files   files
-	follower
+	machine *sm.Machine // nil until SetMachine
+	files   fileImport
+	replication
 	pages pageSource
 }
 
-// New returns an Intake. It does nothing until its methods are called.
-func New(o Options) *Intake { return &Intake{Options: o} }
+// New returns an Importer. It does nothing until its methods are called.
+func New(o Options) *Importer { return &Importer{Options: o} }
 
-// Join gives the Intake the state machine of the node. It must be called before the machine applies any entry.
-func (n *Intake) Join(machine *sm.Machine) { n.machine = machine }
+// SetMachine gives the Importer the node's state machine. It must be called before the machine applies any entry.
+func (n *Importer) SetMachine(machine *sm.Machine) { n.machine = machine }
 
 // errorOf returns the error of a request from the arguments of commit.Decided: commit.ErrUndecided, the error reply, or nil.
 func errorOf(reply []byte, failed bool) error {
@@ -63,8 +61,8 @@ func errorOf(reply []byte, failed bool) error {
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// ask proposes a command and waits for its reply.
-func (n *Intake) ask(args ...[]byte) (reply string, err error) {
+// submitAndWait proposes a command and waits for its reply.
+func (n *Importer) submitAndWait(args ...[]byte) (reply string, err error) {
 	done := make(chan struct{})
 	n.Submit("", 0, args, func(b []byte, failed bool) {
 		reply, err = string(b), errorOf(b, failed)
@@ -74,28 +72,26 @@ func (n *Intake) ask(args ...[]byte) (reply string, err error) {
 	return reply, err
 }
 
-// control proposes the internal command FOLLOW with args, and waits until it is applied. FOLLOW changes which server the group follows, and how far it is.
-func (n *Intake) control(args ...string) error {
+// control proposes the internal command FOLLOW with args, and waits until it is applied. FOLLOW changes the group's replication source and its progress.
+func (n *Importer) control(args ...string) error {
 	request := [][]byte{[]byte(" FOLLOW")}
 	for _, a := range args {
 		request = append(request, []byte(a))
 	}
-	_, err := n.ask(request...)
+	_, err := n.submitAndWait(request...)
 	return err
 }
 
-// requestHead is an upper limit for the bytes that a request of proposeFollowed has in addition to its commands.
-const requestHead = 64
+// requestOverhead is an upper bound for the size of a proposeReplicated request without its commands.
+const requestOverhead = 64
 
-// proposeFollowed proposes the commands between two places of the followed stream or file. They are applied only if the state is exactly at from. Afterwards
-// it is at to.
-func (n *Intake) proposeFollowed(size int, run, from, to uint64, db uint32, ops []sm.Op, done commit.Decided) {
-	n.Propose(size, func(batch []byte) []byte { return sm.AppendFollowed(batch, run, from, to, db, ops) }, done)
+// proposeReplicated proposes the commands between two offsets of the replicated stream or file. They are applied only if the state is exactly at from, and they advance it to to.
+func (n *Importer) proposeReplicated(size int, run, from, to uint64, db uint32, ops []sm.Op, done commit.Decided) {
+	n.Propose(size, func(batch []byte) []byte { return sm.AppendFromSource(batch, run, from, to, db, ops) }, done)
 }
 
-// imports returns the specification of a command from a redis-server. It returns an error if the command does not exist here or writes nothing, or if its
-// database does not exist here, or if a member of an older version would stop at it.
-func (n *Intake) imports(c redisdir.Command) (*command.Spec, error) {
+// checkCommand returns the specification of a command from a redis-server. It returns an error if the command or its database does not exist here, if the command is not a write, or if a member with an older version could not apply it.
+func (n *Importer) checkCommand(c redisdir.Command) (*command.Spec, error) {
 	spec := n.Table.Lookup(c.Args[0])
 	if spec != nil && len(spec.Sub) > 0 && len(c.Args) > 1 {
 		spec = spec.Lookup(c.Args[1])
@@ -112,8 +108,8 @@ func (n *Intake) imports(c redisdir.Command) (*command.Spec, error) {
 	return spec, nil
 }
 
-// renames returns the lines of rename-command. The node is expected to have those of the server that it replaces.
-func (n *Intake) renames() redisdir.Renames {
+// renames returns the rename-command directives. The node is expected to have the same ones as the server that it replaces.
+func (n *Importer) renames() redisdir.Renames {
 	renames := redisdir.Renames{}
 	for _, r := range n.Conf.Renames() {
 		renames.Add(r.From, r.To)
@@ -121,18 +117,18 @@ func (n *Intake) renames() redisdir.Renames {
 	return renames
 }
 
-// underWay limits the total size of the requests that were proposed and are not decided yet.
-type underWay struct {
+// inFlightLimiter limits the total size of the requests that were proposed and are not decided yet.
+type inFlightLimiter struct {
 	mu      sync.Mutex
 	decided sync.Cond // signaled when bytes decreases or err is set
 	bytes   int
 	err     error // the first error of a request
 }
 
-func (u *underWay) begin() { u.decided.L = &u.mu }
+func (u *inFlightLimiter) initCond() { u.decided.L = &u.mu }
 
-// enter waits until there is room for a request of the given size, or until an earlier request has failed. It returns the error of that earlier request.
-func (u *underWay) enter(size int) error {
+// acquire waits until a request of the given size may be proposed, or until an earlier request has failed. It returns the error of that earlier request.
+func (u *inFlightLimiter) acquire(size int) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for u.bytes > importBytesMax && u.err == nil {
@@ -142,8 +138,8 @@ func (u *underWay) enter(size int) error {
 	return u.err
 }
 
-// leave notes that a request is decided. It does not block.
-func (u *underWay) leave(size int, err error) {
+// release records that a request is decided. It does not block.
+func (u *inFlightLimiter) release(size int, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.bytes -= size
@@ -154,7 +150,7 @@ func (u *underWay) leave(size int, err error) {
 }
 
 // wait returns nil when all requests are applied and durable. If a request fails, it returns the first error without waiting for the others.
-func (u *underWay) wait() error {
+func (u *inFlightLimiter) wait() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for u.bytes > 0 && u.err == nil {

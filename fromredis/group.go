@@ -17,56 +17,55 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Another group of Redoubt has no stream of commands. Its follower asks it for pages (see pages.go): the keys as of a revision, then the changes
-// since. Each page is one request here, and ends where a revision of the source ends. So readers never see half a transaction.
+// A Redoubt group has no command stream. Instead, its replica group requests pages (see pages.go): first the keys at a revision, then the changes since. Each page becomes one request here, and ends at a revision boundary of the source. So readers never see half a transaction.
 
-// A follower that has caught up rests before it asks again: twice as long each time that nothing was new.
+// A replica group that has caught up waits before it polls again. The delay doubles each time that there is nothing new.
 const (
-	restLeast = 5 * time.Millisecond
-	restMost  = 100 * time.Millisecond
-	beatEvery = 5 * time.Second // without news the log is told this often that the link is up
+	pollDelayMin   = 5 * time.Millisecond
+	pollDelayMax   = 100 * time.Millisecond
+	heartbeatEvery = 5 * time.Second // on an idle link, how often the log records that the link is up
 )
 
-// otherMembers are those of the followed group, as it has last named them.
-type otherMembers struct {
-	of        string // the address that REPLICAOF has named
-	history   string
-	addresses []string
+// sourceMembers lists the members of the source group, as it last reported them.
+type sourceMembers struct {
+	configuredAddress string // the argument of REPLICAOF
+	history           string
+	addresses         []string
 }
 
-// groupLink is a followLink to a node of Redoubt.
+// groupLink is a sourceLink to a Redoubt node.
 type groupLink struct {
-	*followLink
-	conn     *client.Conn
-	source   redisrepl.Source
-	named    string // the address that REPLICAOF has named
-	tried    *attempt
-	question pagesQuestion
-	whole    uint64    // during a copy: the source's revision from which on the copy is whole
-	since    time.Time // when the copy began, or ended
-	proposed time.Time // the last request
+	*sourceLink
+	conn              *client.Conn
+	source            redisrepl.Source
+	configuredAddress string // the argument of REPLICAOF
+	result            *linkResult
+	request           pagesRequest
+	consistentAt      uint64    // during a full sync: the source revision from which the copy is consistent
+	since             time.Time // when the full sync began or ended
+	lastProposal      time.Time
 }
 
-// followOtherMember is tried when the server of REPLICAOF cannot be reached. It returns that error unless another member of its group answers.
-func (l *followLink) followOtherMember(ctx context.Context, source redisrepl.Source, at *sm.Followed, tried *attempt, fault error) error {
-	others := l.node.others
-	if others.of != at.Source {
-		return fault
+// replicateFromOtherMember is tried when the server named by REPLICAOF cannot be reached. It returns cause unless another member of that group answers.
+func (l *sourceLink) replicateFromOtherMember(ctx context.Context, source redisrepl.Source, at *sm.ReplicationSource, result *linkResult, cause error) error {
+	others := l.importer.sourceMembers
+	if others.configuredAddress != at.Address {
+		return cause
 	}
 	for _, i := range rand.Perm(len(others.addresses)) {
-		if source.Address = others.addresses[i]; source.Address == at.Source {
+		if source.Address = others.addresses[i]; source.Address == at.Address {
 			continue
 		}
-		if err := l.followGroup(ctx, source, at, tried); l.node.link.Load() == l {
+		if err := l.replicateFromGroup(ctx, source, at, result); l.importer.link.Load() == l {
 			return err
 		}
 	}
-	return fault
+	return cause
 }
 
-// followGroup follows a node of Redoubt until an error occurs.
-func (l *followLink) followGroup(ctx context.Context, source redisrepl.Source, at *sm.Followed, tried *attempt) error {
-	if l.node.machine.Semantics() < uint64(keyspace.SemanticsOfCopies) {
+// replicateFromGroup replicates from a Redoubt node until an error occurs.
+func (l *sourceLink) replicateFromGroup(ctx context.Context, source redisrepl.Source, at *sm.ReplicationSource, result *linkResult) error {
+	if l.importer.machine.Semantics() < uint64(keyspace.SemanticsOfCopies) {
 		return errors.New("another group can be followed when all members of this one are of a version that can do so")
 	}
 	conn, err := source.Connect(ctx)
@@ -75,46 +74,45 @@ func (l *followLink) followGroup(ctx context.Context, source redisrepl.Source, a
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	g := &groupLink{followLink: l, conn: client.Over(conn), source: source, named: at.Source, tried: tried}
-	g.conn.Allow(int(source.Most) + 2*answerBytes)
+	g := &groupLink{sourceLink: l, conn: client.NewConn(conn), source: source, configuredAddress: at.Address, result: result}
+	g.conn.SetReplyLimit(int(source.CommandBytesMax) + 2*responseBytes)
 	if login := source.Login(); login != nil {
-		if _, err := g.conn.Do(source.Silence, login...); err != nil {
+		if _, err := g.conn.Do(source.Timeout, login...); err != nil {
 			return err
 		}
 	}
-	if g.question.Group, _ = l.node.Group(false); at.Phase == sm.FollowStream {
-		g.question.History, g.question.Place = at.History, mvcc.Place{Revision: at.Offset, Walk: mvcc.Walk{Done: true}}
+	if g.request.Group, _ = l.importer.Group(false); at.Phase == sm.ReplicationStreaming {
+		g.request.History, g.request.Position = at.ReplicationID, mvcc.CopyCursor{Revision: at.Offset, Walk: mvcc.Walk{Done: true}}
 	}
-	for rest := restLeast; ctx.Err() == nil; {
-		a, pieces, err := g.ask()
+	for delay := pollDelayMin; ctx.Err() == nil; {
+		a, pieces, err := g.fetchPages()
 		if err == nil {
-			err = g.take(a, pieces)
+			err = g.proposePages(a, pieces)
 		}
 		if err != nil {
-			return g.orOtherMember(ctx, at, err)
+			return g.tryOtherMembers(ctx, at, err)
 		}
-		if rest = min(2*rest, restMost); len(pieces) > 0 {
-			rest = restLeast
+		if delay = min(2*delay, pollDelayMax); len(pieces) > 0 {
+			delay = pollDelayMin
 		}
-		if place := &g.question.Place; place.Walk.Done && place.Revision >= a.Revision {
-			time.Sleep(rest)
+		if pos := &g.request.Position; pos.Walk.Done && pos.Revision >= a.Revision {
+			time.Sleep(delay)
 		}
 	}
 	return ctx.Err()
 }
 
-// orOtherMember returns the error that has ended the link. But if the named member has refused the first question, as one without a quorum does,
-// the others are tried first.
-func (g *groupLink) orOtherMember(ctx context.Context, at *sm.Followed, err error) error {
-	if g.source.Address == g.named && client.Refused(err) && g.node.link.Load() != g.followLink {
-		return g.followOtherMember(ctx, g.source, at, g.tried, err)
+// tryOtherMembers returns the error that closed the link. But if the configured member refused the first request, as a member without a quorum does, it tries the other members first.
+func (g *groupLink) tryOtherMembers(ctx context.Context, at *sm.ReplicationSource, err error) error {
+	if g.source.Address == g.configuredAddress && client.Refused(err) && g.importer.link.Load() != g.sourceLink {
+		return g.replicateFromOtherMember(ctx, g.source, at, g.result, err)
 	}
 	return err
 }
 
-// ask returns the answer to the next question, if this group can use it.
-func (g *groupLink) ask() (a *pagesAnswer, pieces []client.Reply, err error) {
-	r, err := g.conn.Do(g.source.Silence, "RAFT", "PAGES", encode(&g.question))
+// fetchPages sends the next request and returns the response, if this group can use it.
+func (g *groupLink) fetchPages() (a *pagesResponse, pieces []client.Reply, err error) {
+	r, err := g.conn.Do(g.source.Timeout, "RAFT", "PAGES", encode(&g.request))
 	if errors.Is(err, client.ErrLong) {
 		return nil, nil, redisdir.ErrLarge
 	}
@@ -125,26 +123,26 @@ func (g *groupLink) ask() (a *pagesAnswer, pieces []client.Reply, err error) {
 		return nil, nil, client.ErrReply
 	}
 	switch {
-	case g.source.Address != g.named && a.History != g.node.others.history:
+	case g.source.Address != g.configuredAddress && a.History != g.importer.sourceMembers.history:
 		return nil, nil, errors.New(g.source.Address + " belongs to another group by now")
 	case a.Refusal != "":
-		return nil, nil, errCannotFollow{fmt.Errorf("that group cannot be followed: %.200s", a.Refusal)}
-	case a.Semantics > g.node.machine.Semantics():
+		return nil, nil, errCannotReplicate{fmt.Errorf("that group cannot be followed: %.200s", a.Refusal)}
+	case a.Semantics > g.importer.machine.Semantics():
 		return nil, nil, errors.New("that group runs a newer version; following goes on when this one does")
 	}
-	g.node.others = otherMembers{g.named, a.History, a.Members}
+	g.importer.sourceMembers = sourceMembers{g.configuredAddress, a.History, a.Members}
 	return a, r.List[1:], nil
 }
 
-// take proposes what an answer brings.
-func (g *groupLink) take(a *pagesAnswer, pieces []client.Reply) error {
+// proposePages proposes the content of a response.
+func (g *groupLink) proposePages(a *pagesResponse, pieces []client.Reply) error {
 	g.connected()
-	if a.Anew {
-		return g.beginCopy(a)
+	if a.NeedsFullSync {
+		return g.beginFullSync(a)
 	}
-	if a.Libraries != g.question.Libraries {
-		g.question.Libraries = a.Libraries
-		if err := g.send(g.question.Place.Revision, sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
+	if a.Libraries != g.request.Libraries {
+		g.request.Libraries = a.Libraries
+		if err := g.send(g.request.Position.Revision, sm.Op{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
 			return err
 		}
 	}
@@ -156,34 +154,34 @@ func (g *groupLink) take(a *pagesAnswer, pieces []client.Reply) error {
 		for _, piece := range pieces[:page.Pieces] {
 			ops = append(ops, sm.Op{Args: [][]byte{[]byte(sm.TakeCommand), []byte("ROWS"), []byte(piece.Text)}})
 		}
-		if pieces = pieces[page.Pieces:]; !g.question.Place.Walk.Done {
-			g.whole = a.Revision // the walk leaves out elements that have changed up to there
+		if pieces = pieces[page.Pieces:]; !g.request.Position.Walk.Done {
+			g.consistentAt = a.Revision // the scan omits elements that changed up to that revision
 		}
-		if len(ops) > 0 || page.Next.Revision != g.question.Place.Revision || time.Since(g.proposed) >= beatEvery {
+		if len(ops) > 0 || page.Next.Revision != g.request.Position.Revision || time.Since(g.lastProposal) >= heartbeatEvery {
 			if err := g.send(page.Next.Revision, ops...); err != nil {
 				return err
 			}
 		}
-		g.question.Place = page.Next
+		g.request.Position = page.Next
 	}
-	if place := &g.question.Place; g.copies.Load() && place.Walk.Done && place.Revision >= g.whole {
-		return g.endCopy()
+	if pos := &g.request.Position; g.inFullSync.Load() && pos.Walk.Done && pos.Revision >= g.consistentAt {
+		return g.endFullSync()
 	}
-	g.tried.steady = !g.copies.Load() && (!g.tried.copied || time.Since(g.since) >= steadyLink)
+	g.result.stable = !g.inFullSync.Load() && (!g.result.fullSync || time.Since(g.since) >= stableLinkTime)
 	return nil
 }
 
-// send proposes a request that takes the group to a revision of the source. During a copy the place counts requests.
+// send proposes a request that advances the group to a revision of the source. During a full sync, the offset counts requests instead.
 func (g *groupLink) send(revision uint64, ops ...sm.Op) error {
-	if g.proposed = time.Now(); g.copies.Load() {
-		revision = g.place + 1
+	if g.lastProposal = time.Now(); g.inFullSync.Load() {
+		revision = g.offset + 1
 	}
 	return g.propose(revision, 0, ops, false)
 }
 
-// beginCopy removes all data. One link makes one copy, so that the pauses of keepFollowing lie between two.
-func (g *groupLink) beginCopy(a *pagesAnswer) error {
-	if g.tried.copied {
+// beginFullSync removes all data. A link does at most one full sync, so that replicateLoop can wait between two of them.
+func (g *groupLink) beginFullSync(a *pagesResponse) error {
+	if g.result.fullSync {
 		return errors.New("that group has compacted changes that are not here yet; raise its history-max-bytes")
 	}
 	if err := g.wait(); err != nil {
@@ -192,23 +190,23 @@ func (g *groupLink) beginCopy(a *pagesAnswer) error {
 	if err := g.control("COPY"); err != nil {
 		return err
 	}
-	g.copies.Store(true)
-	g.tried.copied, g.tried.steady, g.since, g.place = true, false, time.Now(), 0
-	g.question = pagesQuestion{Group: g.question.Group, History: a.History, Place: mvcc.Place{Revision: a.Revision}}
-	g.node.Log.Info("Copying the data of the server that is followed", "server", g.source.Address)
+	g.inFullSync.Store(true)
+	g.result.fullSync, g.result.stable, g.since, g.offset = true, false, time.Now(), 0
+	g.request = pagesRequest{Group: g.request.Group, History: a.History, Position: mvcc.CopyCursor{Revision: a.Revision}}
+	g.importer.Log.Info("Copying the data of the replication source", "server", g.source.Address)
 	return nil
 }
 
-func (g *groupLink) endCopy() error {
-	revision := g.question.Place.Revision
+func (g *groupLink) endFullSync() error {
+	revision := g.request.Position.Revision
 	if err := g.wait(); err != nil {
 		return fmt.Errorf("the copy is not whole: %w", err)
 	}
-	if err := g.control("COPIED", strconv.FormatUint(g.place, 10), g.question.History, strconv.FormatUint(revision, 10), "0"); err != nil {
+	if err := g.control("COPIED", strconv.FormatUint(g.offset, 10), g.request.History, strconv.FormatUint(revision, 10), "0"); err != nil {
 		return err
 	}
-	g.node.Log.Info("The data of the server that is followed are here, and its changes follow", "server", g.source.Address, "took", time.Since(g.since).Round(time.Millisecond))
-	g.copies.Store(false)
-	g.place, g.since = revision, time.Now()
+	g.importer.Log.Info("Full sync complete; now replicating changes", "server", g.source.Address, "took", time.Since(g.since).Round(time.Millisecond))
+	g.inFullSync.Store(false)
+	g.offset, g.since = revision, time.Now()
 	return nil
 }

@@ -15,50 +15,49 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// followAck is the interval at which the followed server is told the group's place in the stream.
-const followAck = time.Second
+// ackEvery is the interval at which the group's offset is reported to the source.
+const ackEvery = time.Second
 
 var errOvertaken = errors.New("another leader follows, or a request was lost")
 
-// followLink is a connection to the followed server. It proposes the received commands in their order, and does not wait for one request before it proposes the
-// next. The first request that fails closes the connection.
-type followLink struct {
-	underWay
-	node   *Intake
-	link   *redisrepl.Link // nil if the server is a node of Redoubt: see group.go
-	end    context.CancelFunc
-	run    uint64
-	place  uint64        // where the last proposed request ends: an offset in the stream, or, during a copy, the number of requests
-	copies atomic.Bool   // a copy of all data is being received
-	asked  chan struct{} // wakes acknowledge before its next tick
+// sourceLink is a connection to the replication source. It proposes the received commands in order, and does not wait for one request before it proposes the next. The first request that fails closes the connection.
+type sourceLink struct {
+	inFlightLimiter
+	importer   *Importer
+	link       *redisrepl.Link // nil if the source is a Redoubt node: see group.go
+	cancel     context.CancelFunc
+	run        uint64
+	offset     uint64 // end of the last proposed request in the stream; during a full sync, the number of requests
+	inFullSync atomic.Bool
+	ackNow     chan struct{} // wakes acknowledge before its next tick
 }
 
-// follow connects to the server and follows it until an error occurs. It returns the error and the number of its run, and fills in tried.
-func (n *Intake) follow(ctx context.Context, tried *attempt) (run uint64, err error) {
-	reply, err := n.ask([]byte(" FOLLOW"), []byte("RUN"))
+// replicate connects to the source and replicates until an error occurs. It returns the number of its run and the error, and fills in result.
+func (n *Importer) replicate(ctx context.Context, result *linkResult) (run uint64, err error) {
+	reply, err := n.submitAndWait([]byte(" FOLLOW"), []byte("RUN"))
 	if err != nil {
 		return 0, err
 	}
 	run, err = strconv.ParseUint(strings.Trim(reply, ":\r\n"), 10, 64)
-	at := n.machine.Followed()
+	at := n.machine.ReplicationSource()
 	if err != nil || at.Run != run {
 		return run, errOvertaken
 	}
-	source, err := n.source(at.Source)
+	source, err := n.source(at.Address)
 	if err != nil {
 		return run, err
 	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	l := &followLink{node: n, end: end, run: run, place: at.Offset, asked: make(chan struct{}, 1)}
-	l.begin()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	l := &sourceLink{importer: n, cancel: cancel, run: run, offset: at.Offset, ackNow: make(chan struct{}, 1)}
+	l.initCond()
 	switch l.link, err = redisrepl.Dial(ctx, source); {
 	case err == nil:
-		err = l.followRedis(ctx, &at, tried)
+		err = l.replicateFromRedis(ctx, &at, result)
 	case errors.Is(err, redisrepl.ErrRedoubt):
-		err = l.followGroup(ctx, source, &at, tried)
+		err = l.replicateFromGroup(ctx, source, &at, result)
 	default:
-		err = l.followOtherMember(ctx, source, &at, tried, err)
+		err = l.replicateFromOtherMember(ctx, source, &at, result, err)
 	}
 	if cause := l.wait(); cause != nil { // a failed request has closed the link, so err is only a consequence
 		err = cause
@@ -66,97 +65,96 @@ func (n *Intake) follow(ctx context.Context, tried *attempt) (run uint64, err er
 	return run, err
 }
 
-func (l *followLink) followRedis(ctx context.Context, at *sm.Followed, tried *attempt) error {
+func (l *sourceLink) replicateFromRedis(ctx context.Context, at *sm.ReplicationSource, result *linkResult) error {
 	err := l.synchronize(ctx, at, func() {
-		tried.copied = l.copies.Load()
+		result.fullSync = l.inFullSync.Load()
 		l.connected()
 	})
 	if err == nil {
 		began := time.Now()
 		err = l.stream()
-		tried.steady = !tried.copied || time.Since(began) >= steadyLink
+		result.stable = !result.fullSync || time.Since(began) >= stableLinkTime
 	}
 	return err
 }
 
-// connected shows the link as up.
-func (l *followLink) connected() {
-	l.node.link.Store(l)
-	l.node.fault.Store(nil)
+// connected marks the link as up.
+func (l *sourceLink) connected() {
+	l.importer.link.Store(l)
+	l.importer.lastError.Store(nil)
 }
 
-// synchronize continues the stream at the group's place. If the server can no longer do that, synchronize copies all data first. It calls connected as soon as
-// the server has agreed to one of the two.
-func (l *followLink) synchronize(ctx context.Context, at *sm.Followed, connected func()) error {
-	var from redisrepl.Place
-	if at.Phase == sm.FollowStream {
-		from = redisrepl.Place{History: at.History, Offset: at.Offset}
+// synchronize resumes the stream at the group's offset. If the source can no longer do that, it does a full sync first. It calls connected as soon as the source has agreed to either.
+func (l *sourceLink) synchronize(ctx context.Context, at *sm.ReplicationSource, connected func()) error {
+	var from redisrepl.Position
+	if at.Phase == sm.ReplicationStreaming {
+		from = redisrepl.Position{ReplID: at.ReplicationID, Offset: at.Offset}
 	}
-	next, whole, err := l.link.Sync(from, at.DB)
+	next, needsFullSync, err := l.link.Sync(from, at.DB)
 	if err != nil {
 		return err
 	}
-	l.copies.Store(whole)
+	l.inFullSync.Store(needsFullSync)
 	connected()
 	go l.acknowledge(ctx)
 	switch {
-	case whole:
-		return l.copy(at.Source, next)
-	case next.History != from.History:
-		l.node.Log.Info("The server that is followed goes on with the history of another", "server", at.Source)
-		err = l.control("HISTORY", next.History)
+	case needsFullSync:
+		return l.fullSync(at.Address, next)
+	case next.ReplID != from.ReplID:
+		l.importer.Log.Info("The replication source has a new replication ID", "server", at.Address)
+		err = l.control("HISTORY", next.ReplID)
 	}
 	if err == nil {
-		l.node.Log.Info("Following goes on where it was", "server", at.Source, "place", next.Offset)
+		l.importer.Log.Info("Replication resumed without a full sync", "server", at.Address, "place", next.Offset)
 	}
 	return err
 }
 
 // control proposes the internal command FOLLOW for this run, and waits until it is applied.
-func (l *followLink) control(verb string, args ...string) error {
-	return l.node.control(append([]string{verb, strconv.FormatUint(l.run, 10)}, args...)...)
+func (l *sourceLink) control(verb string, args ...string) error {
+	return l.importer.control(append([]string{verb, strconv.FormatUint(l.run, 10)}, args...)...)
 }
 
-// copy replaces all data of the group with the data of the server.
-func (l *followLink) copy(source string, at redisrepl.Place) error {
-	n := l.node
+// fullSync replaces all data of the group with the data of the source.
+func (l *sourceLink) fullSync(source string, at redisrepl.Position) error {
+	n := l.importer
 	if err := l.control("COPY"); err != nil {
 		return err
 	}
-	l.place = 0
-	began, said := time.Now(), time.Now()
-	n.Log.Info("Copying the data of the server that is followed", "server", source)
-	report, err := l.link.Copy(at, func(r redisdir.Report) {
-		if time.Since(said) >= importReport {
-			said = time.Now()
-			n.Log.Info("Copying the data of the server that is followed", "keys", r.Keys)
+	l.offset = 0
+	began, lastLog := time.Now(), time.Now()
+	n.Log.Info("Copying the data of the replication source", "server", source)
+	report, err := l.link.ReadFullSync(at, func(r redisdir.Report) {
+		if time.Since(lastLog) >= progressLogEvery {
+			lastLog = time.Now()
+			n.Log.Info("Copying the data of the replication source", "keys", r.Keys)
 		}
 	}, func(c redisdir.Command) error {
-		if _, err := n.imports(c); err != nil {
-			return errCannotFollow{err}
+		if _, err := n.checkCommand(c); err != nil {
+			return errCannotReplicate{err}
 		}
-		return l.propose(l.place+1, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, false)
+		return l.propose(l.offset+1, 0, []sm.Op{{DB: uint32(c.DB), Args: c.Args}}, false)
 	})
 	if err = errors.Join(err, l.wait()); err != nil {
 		return fmt.Errorf("the copy is not whole: %w", err)
 	}
-	err = l.control("COPIED", strconv.FormatUint(l.place, 10), at.History, strconv.FormatUint(at.Offset, 10), strconv.Itoa(report.Selected))
+	err = l.control("COPIED", strconv.FormatUint(l.offset, 10), at.ReplID, strconv.FormatUint(at.Offset, 10), strconv.Itoa(report.SelectedDB))
 	if err != nil {
 		return err
 	}
-	l.place = at.Offset
-	l.copies.Store(false)
-	l.answer()
-	if report.Passed > 0 {
-		n.Log.Warn("Values of modules were passed over: there are no modules here", "keys", report.Passed, "among them", strings.Join(printableNames(report.Modules), " "))
+	l.offset = at.Offset
+	l.inFullSync.Store(false)
+	l.requestAck()
+	if report.SkippedModuleKeys > 0 {
+		n.Log.Warn("Skipped module values, because modules are not supported", "keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
-	n.Log.Info("The data of the server that is followed are here, and its changes follow", "server", source, "keys", report.Keys-report.Passed,
+	n.Log.Info("Full sync complete; now replicating changes", "server", source, "keys", report.Keys-report.SkippedModuleKeys,
 		"functions", report.Functions, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
 // stream proposes the changes that the server sends, until an error occurs.
-func (l *followLink) stream() error {
+func (l *sourceLink) stream() error {
 	for {
 		step, err := l.link.Next()
 		if err != nil {
@@ -164,84 +162,82 @@ func (l *followLink) stream() error {
 		}
 		ops := make([]sm.Op, 0, len(step.Commands))
 		for _, c := range step.Commands {
-			spec, err := l.node.imports(c)
+			spec, err := l.importer.checkCommand(c)
 			if spec != nil && spec.Read != nil && spec.Write == nil { // it writes nothing here
 				continue
 			}
 			if err != nil {
-				return errCannotFollow{err}
+				return errCannotReplicate{err}
 			}
 			ops = append(ops, sm.Op{DB: uint32(c.DB), Args: c.Args})
 		}
-		if err := l.propose(step.To, step.DB, ops, step.Asks); err != nil {
+		if err := l.propose(step.To, step.DB, ops, step.WantsAck); err != nil {
 			return err
 		}
 	}
 }
 
-// propose proposes ops as one request that takes the group from l.place to the place to. It does not wait until the request is applied. The returned error may
-// belong to an earlier request. asks says that the server wants an acknowledgement as soon as the request is applied.
-func (l *followLink) propose(to uint64, db uint32, ops []sm.Op, asks bool) error {
-	size := requestHead
+// propose proposes ops as one request that advances the group from l.offset to the offset to. It does not wait until the request is applied. The returned error may belong to an earlier request. wantsAck says that the source wants an acknowledgement as soon as the request is applied.
+func (l *sourceLink) propose(to uint64, db uint32, ops []sm.Op, wantsAck bool) error {
+	size := requestOverhead
 	for _, op := range ops {
 		size += sm.RequestSize(op.Args)
 	}
-	if err := l.enter(size); err != nil {
+	if err := l.acquire(size); err != nil {
 		return err
 	}
-	l.node.proposeFollowed(size, l.run, l.place, to, db, ops, func(reply []byte, failed bool) {
-		l.noteOutcome(size, errorOf(reply, failed), asks)
+	l.importer.proposeReplicated(size, l.run, l.offset, to, db, ops, func(reply []byte, failed bool) {
+		l.recordOutcome(size, errorOf(reply, failed), wantsAck)
 	})
-	l.place = to
+	l.offset = to
 	return nil
 }
 
-// noteOutcome notes the outcome of a request, and closes the link if the request has failed. It does not block.
-func (l *followLink) noteOutcome(size int, err error, asks bool) {
+// recordOutcome records the outcome of a request, and closes the link if the request failed. It does not block.
+func (l *sourceLink) recordOutcome(size int, err error, wantsAck bool) {
 	if err != nil && !errors.Is(err, commit.ErrUndecided) {
 		if strings.HasPrefix(err.Error(), "OVERTAKEN") {
 			err = errOvertaken
 		} else {
-			err = errCannotFollow{err}
+			err = errCannotReplicate{err}
 		}
 	}
-	l.leave(size, err)
+	l.release(size, err)
 	if err != nil {
-		l.end()
+		l.cancel()
 	}
-	if asks {
-		l.answer()
+	if wantsAck {
+		l.requestAck()
 	}
 }
 
-// answer makes acknowledge report the group's place to the server at once. It does not block.
-func (l *followLink) answer() {
+// requestAck makes acknowledge report the group's offset to the source at once. It does not block.
+func (l *sourceLink) requestAck() {
 	select {
-	case l.asked <- struct{}{}:
+	case l.ackNow <- struct{}{}:
 	default:
 	}
 }
 
-// acknowledge regularly tells the server up to which place its data are safe in the group. During a copy, it only tells the server that the link is alive. It
-// returns when ctx ends.
-func (l *followLink) acknowledge(ctx context.Context) {
-	tick := time.NewTicker(followAck)
+// acknowledge regularly reports to the source the offset up to which its data is durable in the group. During a full sync it only sends keepalives. It returns when ctx is canceled.
+func (l *sourceLink) acknowledge(ctx context.Context) {
+	tick := time.NewTicker(ackEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-l.asked:
+		case <-l.ackNow:
 		}
 		err := error(nil)
-		if l.copies.Load() {
-			err = l.link.Alive()
-		} else if at := l.node.machine.Followed(); at.Run == l.run {
+		if l.inFullSync.Load() {
+			err = l.link.KeepAlive()
+		} else if at := l.importer.machine.ReplicationSource(); at.Run == l.run {
 			err = l.link.Acknowledge(at.Offset)
 		}
 		if err != nil {
-			l.end()
+			l.cancel()
 		}
 	}
 }

@@ -18,86 +18,85 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A group that follows another group asks any of its members for pages: RAFT PAGES question. The reply is an array: the answer as JSON, and
-// behind it the pieces of all its pages. This file has the side that answers, and group.go the one that asks.
+// A replica group requests pages from any member of its source group, with RAFT PAGES request. The reply is an array: the response as JSON, followed by the pieces of all its pages. This file has the responding side, and group.go the requesting side.
 
-// Limits of answers.
+// Limits of responses.
 const (
-	pagesAtOnce = 40               // so that a link between regions is not idle for most of the time
-	answerBytes = 4 << 20          // after which an answer gets no further page
-	askerLife   = 30 * time.Second // for which history is kept for a group that is silent
+	responsePagesMax = 40               // so that a link between regions is not idle for most of the time
+	responseBytes    = 4 << 20          // no further page is added once a response has this size
+	requesterTTL     = 30 * time.Second // how long history is retained for a replica group that stops requesting
 )
 
-// pagesQuestion says how far the asking group has come. Groups of different versions exchange it, so the names in the tags never change.
-type pagesQuestion struct {
-	Group     uint64     `json:"group"`   // that asks
-	History   string     `json:"history"` // of Place; empty if there is none yet
-	Place     mvcc.Place `json:"place"`
-	Libraries uint64     `json:"libraries"` // hash of those that it has
+// pagesRequest says how far the replica group has got. Groups of different versions exchange it, so the names in the tags must never change.
+type pagesRequest struct {
+	Group     uint64          `json:"group"`   // ID of the requesting group
+	History   string          `json:"history"` // the history to which Position refers; empty if there is none yet
+	Position  mvcc.CopyCursor `json:"place"`
+	Libraries uint64          `json:"libraries"` // hash of the libraries that it has
 }
 
-// pagesAnswer describes the pages behind the place of a question.
-type pagesAnswer struct {
-	History   string   `json:"history"`  // names the group. A restored one has another name, since its revisions may mean other changes
-	Revision  uint64   `json:"revision"` // the newest one when the pages were read; at least their mvcc.Page.WholeAt
+// pagesResponse describes the pages that follow the position in a request.
+type pagesResponse struct {
+	History   string   `json:"history"`  // identifies the group. A restored group has a new one, because its revisions may mean other changes
+	Revision  uint64   `json:"revision"` // the newest one when the pages were read; at least their mvcc.CopyPage.ConsistentAt
 	Semantics uint64   `json:"semantics"`
 	Members   []string `json:"members"`
 
-	Anew    bool       `json:"anew,omitzero"`    // the place is not in this group's history; a copy can begin at Revision
-	Refusal string     `json:"refusal,omitzero"` // why the group cannot be followed
-	Pages   []pageHead `json:"pages,omitzero"`
+	NeedsFullSync bool         `json:"anew,omitzero"`    // the position is not in this group's history; a full sync can begin at Revision
+	Refusal       string       `json:"refusal,omitzero"` // why this group cannot be a source
+	Pages         []pageHeader `json:"pages,omitzero"`
 
 	Libraries uint64   `json:"libraries"`
-	Codes     [][]byte `json:"codes,omitzero"` // names and codes in turn, if the question has another hash
+	Codes     [][]byte `json:"codes,omitzero"` // alternating names and code, if the request has a different hash
 }
 
-type pageHead struct {
-	Pieces int        `json:"pieces"`
-	Next   mvcc.Place `json:"next"`
+type pageHeader struct {
+	Pieces int             `json:"pieces"`
+	Next   mvcc.CopyCursor `json:"next"`
 }
 
 func historyOf(group uint64) string { return fmt.Sprintf("%040x", group) }
 
-// pageSource is what a node remembers of the groups that ask it.
+// pageSource is what a node remembers about the groups that replicate from it.
 type pageSource struct {
-	mu        sync.Mutex
-	askers    map[uint64]asker // by group
-	libraries []keyspace.Library
-	hash      uint64 // of libraries; 0 before the first question
+	mu         sync.Mutex
+	requesters map[uint64]requester // by group
+	libraries  []keyspace.Library
+	hash       uint64 // of libraries; 0 before the first request
 }
 
-type asker struct {
-	revision uint64 // it needs the history from here on
-	asked    time.Time
+type requester struct {
+	revision    uint64 // it needs the history from here on
+	lastRequest time.Time
 }
 
 // Pages runs RAFT PAGES, for a connection with or without TLS. It blocks.
-func (n *Intake) Pages(text []byte, secure bool) resp.Value {
-	var q pagesQuestion
+func (n *Importer) Pages(text []byte, secure bool) resp.Value {
+	var q pagesRequest
 	if json.Unmarshal(text, &q) != nil {
 		return resp.Error("ERR the question is not understood")
 	}
-	if n.Writer.AwaitReadIndex() != nil { // a member that is cut off would answer for ever that nothing is new
+	if n.Writer.AwaitReadIndex() != nil { // a partitioned member would keep answering that nothing is new
 		return commit.NoQuorum
 	}
 	own, addresses := n.Group(secure)
-	a := pagesAnswer{History: historyOf(own), Members: addresses}
+	a := pagesResponse{History: historyOf(own), Members: addresses}
 	var pieces [][]byte
-	err := n.machine.Beside(func(s *keyspace.Space) (err error) {
+	err := n.machine.WithSpace(func(s *keyspace.Space) (err error) {
 		switch {
 		case q.Group == own:
 			a.Refusal = "a group cannot follow itself"
 		case n.machine.Slots() != nil:
 			a.Refusal = "it is a shard of a cluster, whose keys may move"
 		case q.History != a.History:
-			a.Anew = true
+			a.NeedsFullSync = true
 		default:
-			n.pin(q.Group, q.Place.Revision)
-			pieces, err = readPages(s, q.Place, &a)
+			n.pin(q.Group, q.Position.Revision)
+			pieces, err = readPages(s, q.Position, &a)
 		}
 		n.pages.addLibraries(s, q.Libraries, &a)
 		a.Revision, a.Semantics = max(a.Revision, s.Store.Revision()), n.machine.Semantics()
-		if a.Anew {
+		if a.NeedsFullSync {
 			n.pin(q.Group, a.Revision)
 		}
 		return err
@@ -105,7 +104,7 @@ func (n *Intake) Pages(text []byte, secure bool) resp.Value {
 	if err != nil {
 		return resp.Error("ERR " + oneLine(err.Error()))
 	}
-	n.Writer.AwaitSync() // the answer may have changes that a group of one can still lose
+	n.Writer.AwaitSync() // the response may contain changes that a single node could still lose
 	list := []resp.Value{resp.BulkString(encode(&a))}
 	for _, piece := range pieces {
 		list = append(list, resp.Bulk(piece))
@@ -113,18 +112,18 @@ func (n *Intake) Pages(text []byte, secure bool) resp.Value {
 	return resp.Array(list...)
 }
 
-// readPages notes the pages from a place on in a, and returns their pieces.
-func readPages(s *keyspace.Space, at mvcc.Place, a *pagesAnswer) (pieces [][]byte, err error) {
+// readPages adds the pages from a position on to a, and returns their pieces.
+func readPages(s *keyspace.Space, at mvcc.CopyCursor, a *pagesResponse) (pieces [][]byte, err error) {
 	s.Store.RLock()
-	keys := mvcc.Choice{Databases: s.Databases}
+	keys := mvcc.KeyFilter{Databases: s.Databases}
 	s.Store.RUnlock()
-	for size, newest := 0, false; !newest && size < answerBytes && len(a.Pages) < pagesAtOnce; {
+	for size, newest := 0, false; !newest && size < responseBytes && len(a.Pages) < responsePagesMax; {
 		p, err := s.Store.Copy(at, keys)
 		switch {
-		case err != nil && len(a.Pages) > 0: // the next question meets it again
+		case err != nil && len(a.Pages) > 0: // the next request will get the error again
 			return pieces, nil
 		case errors.Is(err, mvcc.ErrCompacted), errors.Is(err, mvcc.ErrFuture), errors.Is(err, mvcc.ErrRecopy):
-			a.Anew = true
+			a.NeedsFullSync = true
 			return nil, nil
 		case errors.Is(err, mvcc.ErrLeased):
 			a.Refusal = err.Error()
@@ -135,14 +134,14 @@ func readPages(s *keyspace.Space, at mvcc.Place, a *pagesAnswer) (pieces [][]byt
 		for _, piece := range p.Pieces {
 			size += len(piece)
 		}
-		pieces, a.Pages = append(pieces, p.Pieces...), append(a.Pages, pageHead{len(p.Pieces), p.Next})
-		at, newest, a.Revision = p.Next, p.Newest, max(a.Revision, p.WholeAt)
+		pieces, a.Pages = append(pieces, p.Pieces...), append(a.Pages, pageHeader{len(p.Pieces), p.Next})
+		at, newest, a.Revision = p.Next, p.CaughtUp, max(a.Revision, p.ConsistentAt)
 	}
 	return pieces, nil
 }
 
-// addLibraries gives a the hash of the libraries, and their codes if the asking group has others.
-func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesAnswer) {
+// addLibraries adds the hash of the libraries to a, and also their code if the requesting group has different ones.
+func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesResponse) {
 	s.Store.RLock()
 	view := s.View(0, 0, 0, false)
 	list := view.Libraries()
@@ -152,7 +151,7 @@ func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesAnswer
 	if p.hash == 0 || !slices.Equal(p.libraries, list) {
 		sum := xxhash.New()
 		for _, l := range list {
-			fmt.Fprint(sum, len(l.Code), " ", l.Code) // the code has the name
+			fmt.Fprint(sum, len(l.Code), " ", l.Code) // the code contains the name
 		}
 		p.libraries, p.hash = list, sum.Sum64()
 	}
@@ -161,30 +160,29 @@ func (p *pageSource) addLibraries(s *keyspace.Space, have uint64, a *pagesAnswer
 	}
 }
 
-// pin keeps the history after a revision for a group.
-func (n *Intake) pin(group, revision uint64) {
+// pin retains the history after a revision for a replica group.
+func (n *Importer) pin(group, revision uint64) {
 	defer n.Writer.Pin(revision)
 	p := &n.pages
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.askers == nil {
-		p.askers = map[uint64]asker{}
+	if p.requesters == nil {
+		p.requesters = map[uint64]requester{}
 	}
-	p.askers[group] = asker{revision, time.Now()}
+	p.requesters[group] = requester{revision, time.Now()}
 }
 
-// Held returns the oldest revision that a group which follows this node still needs. ok is false if none needs any.
-// A group that compaction has passed still counts, since it is about to begin a new copy.
-func (n *Intake) Held(compacted uint64) (rev uint64, ok bool) {
+// CompactionLimit returns the oldest revision that a group which replicates from this node still needs. ok is false if there is no such group. A group whose revision is already compacted still counts, because it is about to begin a full sync.
+func (n *Importer) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
 	p := &n.pages
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.askers, func(_ uint64, a asker) bool { return time.Since(a.asked) > askerLife })
+	maps.DeleteFunc(p.requesters, func(_ uint64, a requester) bool { return time.Since(a.lastRequest) > requesterTTL })
 	rev = math.MaxUint64
-	for _, a := range p.askers {
+	for _, a := range p.requesters {
 		rev = min(rev, max(a.revision, compacted))
 	}
-	return rev, len(p.askers) > 0
+	return rev, len(p.requesters) > 0
 }
 
 func encode(v any) string {

@@ -14,36 +14,36 @@ type Overflow uint8
 const (
 	OverflowWrap Overflow = iota // the low bits are kept
 	OverflowSat                  // the nearest value that fits
-	OverflowFail                 // nothing is written and the answer is null
+	OverflowFail                 // nothing is written and the reply is null
 )
 
-// FieldAct says what a FieldOp does.
-type FieldAct uint8
+// FieldAction says what a FieldOp does.
+type FieldAction uint8
 
 const (
-	FieldGet FieldAct = iota + 1
+	FieldGet FieldAction = iota + 1
 	FieldSet
 	FieldIncrement
 )
 
 // FieldOp is one operation on a field of bits inside a string.
 type FieldOp struct {
-	Act      FieldAct
+	Action   FieldAction
 	Signed   bool
-	Bits     uint  // width: 1 to 64 if signed, to 63 if not
+	Bits     uint  // width: 1 to 64 if signed, 1 to 63 if unsigned
 	Offset   int64 // first bit
 	Value    int64 // to set or to add
 	Overflow Overflow
 }
 
-// Field is the result of a FieldOp.
-type Field struct {
+// FieldResult is the result of a FieldOp.
+type FieldResult struct {
 	Value  int64 // the old value for FieldGet and FieldSet, the sum for FieldIncrement
 	Failed bool  // because of OverflowFail
 }
 
-// Fields runs FieldGets on the string at key.
-func (v *View) Fields(key []byte, ops []FieldOp) ([]Field, error) {
+// Bitfield runs FieldGet operations on the string at key.
+func (v *View) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
 	s, _, err := v.String(key)
 	if err != nil {
 		return nil, err
@@ -51,20 +51,19 @@ func (v *View) Fields(key []byte, ops []FieldOp) ([]Field, error) {
 	return readFields(s, ops), nil
 }
 
-func readFields(s []byte, ops []FieldOp) []Field {
-	out := make([]Field, len(ops))
+func readFields(s []byte, ops []FieldOp) []FieldResult {
+	out := make([]FieldResult, len(ops))
 	for i := range ops {
 		out[i].Value = ops[i].read(s)
 	}
 	return out
 }
 
-// Fields runs the operations in order on the string at key. First the string becomes long enough for all operations that write, even for those
-// that fail later, as in Redis.
-func (tx *Tx) Fields(key []byte, ops []FieldOp) ([]Field, error) {
-	end := int64(0) // of the last bit written
+// Bitfield runs the operations in order on the string at key. As in Redis, it first extends the string to fit every operation that writes, even one that then fails.
+func (tx *Tx) Bitfield(key []byte, ops []FieldOp) ([]FieldResult, error) {
+	end := int64(0) // end of the last field that is written, in bits
 	for _, op := range ops {
-		if op.Act != FieldGet {
+		if op.Action != FieldGet {
 			end = max(end, op.Offset+int64(op.Bits))
 		}
 	}
@@ -86,27 +85,27 @@ func (tx *Tx) Fields(key []byte, ops []FieldOp) ([]Field, error) {
 	if length > max(it.Len, tx.stringMax()) {
 		return nil, ErrTooLong
 	}
-	had := it.Len
-	it = tx.stretch(key, it, length)
-	if tx.splices(&it) && reach(ops) > spliceLeast {
-		return tx.fieldsApart(key, it, ops, length), nil
+	oldLen := it.Len
+	it = tx.prepareSparseWrite(key, it, length)
+	if tx.shouldSplice(&it) && fieldSpanBytes(ops) > spliceMin {
+		return tx.sparseBitfield(key, it, ops, length), nil
 	}
-	b, from := tx.window(&it, ops, length)
-	grown := length > had || !ok
+	b, from := tx.bitfieldWindow(&it, ops, length)
+	grown := length > oldLen || !ok
 	wrote := false
-	out := make([]Field, len(ops))
+	out := make([]FieldResult, len(ops))
 	for i, op := range ops {
-		var other bool
+		var changed bool
 		op.Offset -= int64(from) * 8
-		out[i], other = op.apply(b)
-		wrote = wrote || other || grown && op.Act != FieldGet && !out[i].Failed
+		out[i], changed = op.apply(b)
+		wrote = wrote || changed || grown && op.Action != FieldGet && !out[i].Failed
 	}
 	switch {
 	case !grown && !wrote:
-	case tx.splices(&it):
+	case tx.shouldSplice(&it):
 		tx.splice(key, it, from, b)
 	default:
-		tx.putGrown(key, it, b)
+		tx.putEdited(key, it, b)
 	}
 	if wrote { // no event if the string only grew for an operation that failed, as in Redis
 		tx.Notify(ClassString, "setbit", key) // Redis' name for it
@@ -114,8 +113,8 @@ func (tx *Tx) Fields(key []byte, ops []FieldOp) ([]Field, error) {
 	return out, nil
 }
 
-// reach returns how many bytes lie between the first and the last field.
-func reach(ops []FieldOp) int64 {
+// fieldSpanBytes returns the distance in bytes between the first and the last field.
+func fieldSpanBytes(ops []FieldOp) int64 {
 	from, to := ops[0].Offset, ops[0].Offset
 	for _, op := range ops {
 		from, to = min(from, op.Offset), max(to, op.Offset)
@@ -123,9 +122,8 @@ func reach(ops []FieldOp) int64 {
 	return (to - from) / 8
 }
 
-// fieldsApart runs operations on fields that lie far apart in a long string, such as the bits of a Bloom filter. Each operation writes its own
-// bytes, and not those between the fields.
-func (tx *Tx) fieldsApart(key []byte, it mvcc.Item, ops []FieldOp, length int) []Field {
+// sparseBitfield runs operations on fields that lie far apart in a long string, such as the bits of a Bloom filter. Each operation writes only its own bytes, not those between the fields.
+func (tx *Tx) sparseBitfield(key []byte, it mvcc.Item, ops []FieldOp, length int) []FieldResult {
 	grown, wrote := length > it.Len, false
 	write := func(at int, part []byte) {
 		tx.splice(key, it, at, part)
@@ -135,7 +133,7 @@ func (tx *Tx) fieldsApart(key []byte, it mvcc.Item, ops []FieldOp, length int) [
 	if grown {
 		write(length-1, []byte{0})
 	}
-	out := make([]Field, len(ops))
+	out := make([]FieldResult, len(ops))
 	for i, op := range ops {
 		from := min(int(op.Offset/8), length)
 		b := bytes.Clone(it.Value[from:min(int(op.Offset+int64(op.Bits)+7)/8, length)])
@@ -144,7 +142,7 @@ func (tx *Tx) fieldsApart(key []byte, it mvcc.Item, ops []FieldOp, length int) [
 		if out[i], changed = op.apply(b); changed {
 			write(from, b)
 		}
-		wrote = wrote || changed || grown && op.Act != FieldGet && !out[i].Failed
+		wrote = wrote || changed || grown && op.Action != FieldGet && !out[i].Failed
 	}
 	if wrote {
 		tx.Notify(ClassString, "setbit", key)
@@ -152,11 +150,10 @@ func (tx *Tx) fieldsApart(key []byte, it mvcc.Item, ops []FieldOp, length int) [
 	return out
 }
 
-// window returns a copy of the string, extended to length. For a long string it copies only the part that the operations use, which begins at
-// from.
-func (tx *Tx) window(it *mvcc.Item, ops []FieldOp, length int) (b []byte, from int) {
-	if !tx.splices(it) {
-		return tx.grown(*it, length), 0
+// bitfieldWindow returns a copy of the string, extended to length. For a long string it copies only the part that the operations use, which starts at offset from.
+func (tx *Tx) bitfieldWindow(it *mvcc.Item, ops []FieldOp, length int) (b []byte, from int) {
+	if !tx.shouldSplice(it) {
+		return tx.copyForEdit(*it, length), 0
 	}
 	from, to := length, 0
 	for _, op := range ops {
@@ -170,26 +167,26 @@ func (tx *Tx) window(it *mvcc.Item, ops []FieldOp, length int) (b []byte, from i
 }
 
 // apply runs the operation on b, which must be long enough, and reports whether b has changed.
-func (op *FieldOp) apply(b []byte) (f Field, changed bool) {
+func (op *FieldOp) apply(b []byte) (f FieldResult, changed bool) {
 	old := op.read(b)
-	if op.Act == FieldGet {
-		return Field{Value: old}, false
+	if op.Action == FieldGet {
+		return FieldResult{Value: old}, false
 	}
 	var next int64
 	var over bool
-	if op.Act == FieldSet {
+	if op.Action == FieldSet {
 		next, over = op.fit(op.Value, 0)
 	} else {
 		next, over = op.fit(old, op.Value)
 	}
 	if over && op.Overflow == OverflowFail {
-		return Field{Failed: true}, false
+		return FieldResult{Failed: true}, false
 	}
 	storeBits(b, op.Offset, op.Bits, uint64(next))
-	if op.Act == FieldSet {
-		return Field{Value: old}, old != next
+	if op.Action == FieldSet {
+		return FieldResult{Value: old}, old != next
 	}
-	return Field{Value: next}, old != next
+	return FieldResult{Value: next}, old != next
 }
 
 func (op *FieldOp) read(b []byte) int64 {
@@ -200,44 +197,44 @@ func (op *FieldOp) read(b []byte) int64 {
 	return int64(n)
 }
 
-// fit returns value + delta as the field can hold it, and whether the sum did not fit.
+// fit returns value + delta after overflow handling, and whether the sum overflowed.
 func (op *FieldOp) fit(value, delta int64) (n int64, over bool) {
-	least, most := int64(0), int64(math.MaxInt64)
+	lo, hi := int64(0), int64(math.MaxInt64)
 	if op.Signed {
-		most >>= 64 - op.Bits
-		least = -most - 1
+		hi >>= 64 - op.Bits
+		lo = -hi - 1
 	} else {
-		most >>= 63 - op.Bits
+		hi >>= 63 - op.Bits
 	}
 	sum := value + delta
-	high := delta > 0 && sum < value || sum > most && !(delta < 0 && sum > value)
-	low := delta < 0 && sum > value || sum < least && !(delta > 0 && sum < value)
-	if op.tooHigh(value, most) {
+	high := delta > 0 && sum < value || sum > hi && !(delta < 0 && sum > value)
+	low := delta < 0 && sum > value || sum < lo && !(delta > 0 && sum < value)
+	if op.tooHigh(value, hi) {
 		high, low = true, false
 	}
 	switch {
 	case !high && !low:
 		return sum, false
 	case op.Overflow == OverflowSat && high:
-		return most, true
+		return hi, true
 	case op.Overflow == OverflowSat:
-		return least, true
+		return lo, true
 	case op.Signed:
 		return sum << (64 - op.Bits) >> (64 - op.Bits), true
 	}
-	return sum & most, true
+	return sum & hi, true
 }
 
 // tooHigh reports whether Redis treats a negative value as too high. It does so for every negative value in an unsigned field, and for a value
 // so low that its distance to the top of a signed field does not fit 64 bits. Saturating then gives the highest value.
-func (op *FieldOp) tooHigh(value, most int64) bool {
+func (op *FieldOp) tooHigh(value, hi int64) bool {
 	if !op.Signed {
 		return value < 0
 	}
-	return op.Bits < 64 && value < 0 && int64(uint64(most)-uint64(value)) < 0
+	return op.Bits < 64 && value < 0 && int64(uint64(hi)-uint64(value)) < 0
 }
 
-// loadBits reads up to 64 bits of s, most significant first. Bits behind its end are 0.
+// loadBits reads up to 64 bits of s, most significant first. Bits beyond the end of s are 0.
 func loadBits(s []byte, offset int64, width uint) uint64 {
 	var w [9]byte
 	if at := offset / 8; at < int64(len(s)) {

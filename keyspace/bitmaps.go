@@ -8,9 +8,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Bits of a string are numbered from the most significant bit of its first byte. Bits behind its end are 0.
+// Bits of a string are numbered from the most significant bit of its first byte. Bits beyond the end of the string are 0.
 
-// BitOffsetMax is the last bit that SETBIT and GETBIT may name.
+// BitOffsetMax is the highest offset that SETBIT and GETBIT accept.
 const BitOffsetMax = StringBytesMax*8 - 1
 
 // Bit returns a bit of the string at key.
@@ -33,13 +33,13 @@ func (tx *Tx) SetBit(key []byte, offset int64, bit byte) (old byte, err error) {
 	if err != nil {
 		return 0, err
 	}
-	at, there := int(offset/8), byte(0)
+	at, oldByte := int(offset/8), byte(0)
 	if !ok {
 		it = mvcc.Item{}
 	} else if at < it.Len {
 		var one [1]byte
 		tx.text(it).Read(one[:], at)
-		if there, old = one[0], bitOf(one[:], offset%8); old == bit {
+		if oldByte, old = one[0], bitOf(one[:], offset%8); old == bit {
 			return old, nil
 		}
 	}
@@ -47,7 +47,7 @@ func (tx *Tx) SetBit(key []byte, offset int64, bit byte) (old byte, err error) {
 		return 0, ErrTooLong
 	}
 	mask := byte(1) << (7 - offset%8)
-	tx.splice(key, it, at, []byte{there&^mask | bit*mask})
+	tx.splice(key, it, at, []byte{oldByte&^mask | bit*mask})
 	tx.Notify(ClassString, "setbit", key)
 	return old, nil
 }
@@ -91,10 +91,10 @@ func FirstBit(s []byte, bit byte, from, to int64) int64 {
 		return within(at*8+int64(bits.LeadingZeros8(c)), to)
 	}
 	wide := uint64(flip) * 0x0101010101010101
-	// A stretch of equal bytes equals itself one byte further on, and the processor compares many bytes at once.
-	const stretch = 1024
-	for at++; at+stretch < last && s[at] == flip && bytes.Equal(s[at:at+stretch], s[at+1:at+1+stretch]); {
-		at += stretch
+	// A run of equal bytes is equal to itself shifted by one byte, and bytes.Equal compares many bytes at once.
+	const blockLen = 1024
+	for at++; at+blockLen < last && s[at] == flip && bytes.Equal(s[at:at+blockLen], s[at+1:at+1+blockLen]); {
+		at += blockLen
 	}
 	for ; at+8 <= last; at += 8 {
 		if w := binary.BigEndian.Uint64(s[at:]) ^ wide; w != 0 {
@@ -127,14 +127,14 @@ const (
 
 	// These compare the first string with the others.
 	BitDiff  // bits that only the first string has
-	BitDiff1 // bits that others have and the first has not
+	BitDiff1 // bits that are set in another string but not in the first
 	BitAndOr // bits that the first string and any other have
 
 	BitOne // bits that exactly one string has
 )
 
-// Splits reports whether the operation compares the first string with others. Then there must be at least one other.
-func (op BitOp) Splits() bool { return op == BitDiff || op == BitDiff1 || op == BitAndOr }
+// ComparesFirst reports whether the operation compares the first string with the others. Such an operation needs at least two strings.
+func (op BitOp) ComparesFirst() bool { return op == BitDiff || op == BitDiff1 || op == BitAndOr }
 
 // BitOp stores the result of an operation on the strings at keys in dest, and returns its length. Each string is padded with zeros to the
 // longest. An empty result deletes dest.
@@ -142,14 +142,14 @@ func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 	sources, n := make([]Text, len(keys)), 0
 	for i, key := range keys {
 		it, ok, err := tx.str(key)
-		if tx.Looked(key, ok || err != nil); err != nil {
+		if tx.CountLookup(key, ok || err != nil); err != nil {
 			return 0, err
 		}
 		if !ok {
 			continue
 		}
-		tx.work.read(it.Len)
-		tx.work.more(op.scratch(it.Len) / bytesOfStep) // the result and its scratch are read again
+		tx.work.chargeRead(it.Len)
+		tx.work.chargeBudgeted(op.bufferBytes(it.Len) / bytesPerStep) // the result and its temporary buffers are read again
 		sources[i], n = tx.text(it), max(n, it.Len)
 	}
 	if n == 0 {
@@ -158,31 +158,31 @@ func (tx *Tx) BitOp(op BitOp, dest []byte, keys [][]byte) (int, error) {
 		}
 		return 0, nil
 	}
-	tx.take(op.scratch(n))
-	out := op.inPieces(sources, n, tx.work.budget)
-	tx.work.read(n)
-	tx.Lookup(dest) // a key past its deadline ends first
+	tx.chargeMemory(op.bufferBytes(n))
+	out := op.computeInPieces(sources, n, tx.work.budget)
+	tx.work.chargeRead(n)
+	tx.Lookup(dest) // deletes dest first if it has expired
 	tx.Put(dest, mvcc.Attr{Type: mvcc.String, Hint: HintRaw}, out)
 	tx.Notify(ClassString, "set", dest)
 	return n, nil
 }
 
-// scratch returns how many bytes the operation needs, given the length of the longest string.
-func (op BitOp) scratch(n int) int {
+// bufferBytes returns how much memory the operation needs, given the length of the longest string.
+func (op BitOp) bufferBytes(n int) int {
 	if op == BitOne {
 		return 3 * n
 	}
 	return n
 }
 
-// into writes the result of the operation to out, which is zero and as long as the longest string.
-func (op BitOp) into(out []byte, sources [][]byte) {
+// compute writes the result of the operation to out, which must be zeroed and as long as the longest string.
+func (op BitOp) compute(out []byte, sources [][]byte) {
 	if op == BitOne {
 		exactlyOne(out, sources)
 		return
 	}
 	first, others := sources[0], sources[1:]
-	if op.Splits() {
+	if op.ComparesFirst() {
 		for _, s := range others {
 			combine(BitOr, out, s)
 		}
@@ -193,7 +193,7 @@ func (op BitOp) into(out []byte, sources [][]byte) {
 	if op == BitNot {
 		invert(out)
 	}
-	rest := out // behind it are only zeros that stay
+	rest := out // the bytes after rest are zero and stay zero
 	for _, s := range others {
 		if op == BitAnd {
 			s = s[:min(len(s), len(rest))]
@@ -209,10 +209,10 @@ func (op BitOp) into(out []byte, sources [][]byte) {
 func exactlyOne(out []byte, sources [][]byte) {
 	several, scratch := make([]byte, len(out)), make([]byte, len(out))
 	for _, s := range sources {
-		again := scratch[:len(s)]
-		copy(again, out)
-		combine(BitAnd, again, s)
-		combine(BitOr, several, again)
+		overlap := scratch[:len(s)]
+		copy(overlap, out)
+		combine(BitAnd, overlap, s)
+		combine(BitOr, several, overlap)
 		combine(BitOr, out, s)
 	}
 	combine(BitDiff1, out, several)

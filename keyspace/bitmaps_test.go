@@ -76,29 +76,29 @@ func TestLoadAndStoreBits(t *testing.T) {
 func TestFieldOverflow(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for range 50_000 {
-		op := FieldOp{Act: FieldIncrement, Signed: r.IntN(2) == 0, Overflow: Overflow(r.IntN(2))}
+		op := FieldOp{Action: FieldIncrement, Signed: r.IntN(2) == 0, Overflow: Overflow(r.IntN(2))}
 		op.Bits = uint(r.IntN(63) + 1)
 		if op.Signed {
 			op.Bits = uint(r.IntN(64) + 1)
 		}
-		least, most := new(big.Int), new(big.Int).Lsh(big.NewInt(1), op.Bits)
+		lo, hi := new(big.Int), new(big.Int).Lsh(big.NewInt(1), op.Bits)
 		if op.Signed {
-			most.Rsh(most, 1)
-			least.Neg(most)
+			hi.Rsh(hi, 1)
+			lo.Neg(hi)
 		}
 		modulus := new(big.Int).Lsh(big.NewInt(1), op.Bits)
-		most.Sub(most, big.NewInt(1))
+		hi.Sub(hi, big.NewInt(1))
 		value := op.read(bytes.Repeat([]byte{byte(r.Uint32())}, 8)) // some value that fits the field
 		delta := int64(r.Uint64()) >> r.IntN(64)
 		want := new(big.Int).Add(big.NewInt(value), big.NewInt(delta))
-		over := want.Cmp(least) < 0 || want.Cmp(most) > 0
+		over := want.Cmp(lo) < 0 || want.Cmp(hi) > 0
 		switch {
 		case over && op.Overflow == OverflowWrap:
-			want.Mod(want.Sub(want, least), modulus).Add(want, least)
+			want.Mod(want.Sub(want, lo), modulus).Add(want, lo)
 		case over && want.Sign() < 0:
-			want = least
+			want = lo
 		case over:
-			want = most
+			want = hi
 		}
 		if got, gotOver := op.fit(value, delta); got != want.Int64() || gotOver != over {
 			t.Fatalf("%+v: fit(%d, %d) = %d %t, want %d %t", op, value, delta, got, gotOver, want, over)
@@ -154,7 +154,7 @@ func TestBitOpOfMany(t *testing.T) {
 			BitOne:   func(first bool, others int) bool { return first && others == 0 || !first && others == 1 },
 		} {
 			out := make([]byte, n)
-			op.into(out, sources)
+			op.compute(out, sources)
 			for i, bit := range slowBits(out) {
 				if want := has(first[i] == 1, others[i]); (bit == 1) != want {
 					t.Fatalf("operation %d of %x: bit %d is %d, want %v", op, sources, i, bit, want)
@@ -176,13 +176,13 @@ func TestBitOpInPieces(t *testing.T) {
 			texts, whole, n = append(texts, Text{plain: s}), append(whole, s), max(n, len(s))
 		}
 		want := make([]byte, n)
-		if op.into(want, whole); !bytes.Equal(op.inPieces(texts, n, nil), want) {
+		if op.compute(want, whole); !bytes.Equal(op.computeInPieces(texts, n, nil), want) {
 			t.Errorf("round %d: operation %d differs", round, op)
 		}
 	}
 }
 
-func TestFirstBitBehindLongStretches(t *testing.T) {
+func TestFirstBitAfterLongRuns(t *testing.T) {
 	const n = 3100
 	for bit := range byte(2) {
 		for at := range int64(n) {

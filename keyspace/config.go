@@ -9,7 +9,7 @@ import (
 	"strconv"
 )
 
-// configRow is the m row with the cluster's directives.
+// configRow is the metadata row that holds the group's directives.
 const (
 	configRow    = "config"
 	configFormat = 1
@@ -25,37 +25,37 @@ func (s *Space) Config() [][2]string {
 	return pairs
 }
 
-// Configure sets a directive of the whole cluster. It is stored beside the data and takes no revision.
+// Configure sets a directive for the whole group. It is stored as metadata and takes no revision.
 func (tx *Tx) Configure(name, value string) {
 	s := tx.space
-	old, had := s.config[name]
-	databases, classes, limits, scripts, bounds := s.Databases, s.classes, s.limits, s.scriptLimits, s.bounds
+	old, existed := s.config[name]
+	databases, classes, limits, scripts, bounds := s.Databases, s.notifyClasses, s.limits, s.scriptLimits, s.bounds
 	tx.undo = append(tx.undo, func() {
-		s.Databases, s.classes, s.limits, s.scriptLimits, s.bounds = databases, classes, limits, scripts, bounds
-		if had {
+		s.Databases, s.notifyClasses, s.limits, s.scriptLimits, s.bounds = databases, classes, limits, scripts, bounds
+		if existed {
 			s.config[name] = old
 		} else {
 			delete(s.config, name)
 		}
-		s.etcd = etcdFactsOf(s.config)
+		s.etcd = parseEtcdState(s.config)
 	})
 	s.config[name] = value
-	s.useConfig(name, value)
-	tx.configured = true
+	s.applyConfig(name, value)
+	tx.configChanged = true
 }
 
-// useConfig applies the directives that commands on keys depend on.
-func (s *Space) useConfig(name, value string) {
+// applyConfig applies the directives that commands on keys depend on.
+func (s *Space) applyConfig(name, value string) {
 	if n, err := strconv.ParseUint(value, 10, 31); err == nil && name == "databases" && n > 0 {
 		s.Databases = uint32(n)
 	}
 	if name == "notify-keyspace-events" {
-		s.classes = parseClasses(value)
+		s.notifyClasses = parseClasses(value)
 	}
-	s.limits.use(name, value)
-	s.scriptLimits.use(name, value)
+	s.limits.configure(name, value)
+	s.scriptLimits.configure(name, value)
 	s.bounds = boundsOf(s.config)
-	s.etcd = etcdFactsOf(s.config)
+	s.etcd = parseEtcdState(s.config)
 }
 
 func (s *Space) loadConfig() {
@@ -65,13 +65,13 @@ func (s *Space) loadConfig() {
 	}
 	s.config = config
 	for _, p := range s.Config() {
-		s.useConfig(p[0], p[1])
+		s.applyConfig(p[0], p[1])
 	}
 }
 
 var errConfigRow = errors.New("keyspace: damaged row of directives")
 
-// appendConfig encodes directives: format, count, then each name and value with its length in front.
+// appendConfig encodes directives: the format, the count, and then each name and value with a length prefix.
 func appendConfig(dst []byte, pairs [][2]string) []byte {
 	dst = append(dst, configFormat)
 	dst = binary.AppendUvarint(dst, uint64(len(pairs)))

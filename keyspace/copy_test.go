@@ -7,9 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// TestCopyTakesItsRoomOnce: a request with many changes does not copy its notes for undo again and again as they grow.
-func TestCopyTakesItsRoomOnce(t *testing.T) {
-	const items, most = 50_000, 1500 // bytes for each item; with repeated copies it would be twice as much
+// TestCopyAllocatesUndoLogOnce checks that a request with many changes does not copy its undo log repeatedly as it grows.
+func TestCopyAllocatesUndoLogOnce(t *testing.T) {
+	const items, limit = 50_000, 1500 // bytes for each item; with repeated copies it would be twice as much
 	r := newRig(t, 1)
 	r.pushed(items)
 	allocated := func() uint64 {
@@ -23,8 +23,8 @@ func TestCopyTakesItsRoomOnce(t *testing.T) {
 			t.Fatal(ok, err)
 		}
 		took := (allocated() - before) / items
-		if took > most {
-			t.Errorf("a copy takes %d bytes an item, want at most %d", took, most)
+		if took > limit {
+			t.Errorf("a copy takes %d bytes an item, want at most %d", took, limit)
 		}
 		v := tx.View()
 		if c, ok, err := v.Elements([]byte("m"), mvcc.List); !ok || err != nil || c.Len() != items {

@@ -21,27 +21,26 @@ var (
 // Dumped is the content of a dump.
 type Dumped struct{ v *rdb.Value }
 
-// dumpBytesMax is how long the compressed strings of a dump may be together. A value of 1 GB or more could not be read from a snapshot, and a
-// request of 12 MB is enough to make one. Also, the store takes no more than 4 GB at once.
+// dumpBytesMax limits the total uncompressed length of a dump's compressed strings. A value of 1 GB or more could not be read from a snapshot, and a request of 12 MB is enough to create one. Also, the store accepts no more than 4 GB at once.
 const dumpBytesMax = 1000 << 20
 
-// dumpItemBytes is what an element of a dump counts for while it is read. It will count for at least as much when it is stored.
+// dumpItemBytes is the memory charged for each element while a dump is decoded. Storing the element is charged at least as much.
 const dumpItemBytes = 1024
 
-// dumpItemForkBytes is the memory that such an element takes while a fork reads it.
-const dumpItemForkBytes = 128
+// dumpItemScratchBytes is the memory that an element takes while it is decoded on a scratch store.
+const dumpItemScratchBytes = 128
 
 // ParseDump reads a payload that Dump or Redis wrote. The result aliases payload.
 func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 	limits := rdb.Limits{Version: rdb.VersionMax, Expanded: dumpBytesMax, Items: math.MaxUint64}
-	left := uint64(tx.allowance.Left())
+	left := uint64(tx.allowance.Remaining())
 	if tx.Since(SemanticsOfBounds) {
 		limits.Expanded, limits.Items = min(dumpBytesMax, left), left/dumpItemBytes
 	}
-	f := tx.Fork()
-	if f != nil && !tx.space.bounds.resultIsSet { // the value is in memory as it is decoded, on the fork, and as a draft
-		free := uint64(max(f.o.Monitor.FreeMemory(), 0))
-		limits.Expanded, limits.Items = min(dumpBytesMax, free/3), free/dumpItemForkBytes
+	f := tx.Scratch()
+	if f != nil && !tx.space.bounds.resultIsSet { // the value is in memory three times: decoded, in the scratch store, and staged
+		free := uint64(max(f.opts.Monitor.FreeMemory(), 0))
+		limits.Expanded, limits.Items = min(dumpBytesMax, free/3), free/dumpItemScratchBytes
 	}
 	v, err := rdb.DecodeWithin(limits, payload)
 	if f != nil && !tx.space.bounds.resultIsSet && errors.Is(err, rdb.ErrLimit) && limits.Expanded < dumpBytesMax {
@@ -64,9 +63,9 @@ func (tx *Tx) ParseDump(payload []byte) (Dumped, error) {
 	return Dumped{v}, nil
 }
 
-// Dump returns the value at key in the format of Redis' dumps. It returns false if there is none, or if the view needs something first.
+// Dump returns the value at key in the format of Redis' DUMP. It returns false if there is no such key, or if the view has set Need.
 func (v *View) Dump(key []byte) (payload []byte, ok bool) {
-	d, ok := v.dumped(key)
+	d, ok := v.dumpValue(key)
 	if !ok {
 		return nil, false
 	}
@@ -79,35 +78,35 @@ func (v *View) Dump(key []byte) (payload []byte, ok bool) {
 	return payload, true
 }
 
-// dumpedAsElement is how many bytes of a string take as long to compress as an element takes to dump.
-const dumpedAsElement = 32
+// dumpBytesPerElement is how many bytes of a string take as long to compress as an element takes to dump.
+const dumpBytesPerElement = 32
 
-func (v *View) dumped(key []byte) (*rdb.Value, bool) {
+func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
 	it, ok := v.Lookup(key)
 	if !ok {
 		return nil, false
 	}
 	if it.Type == mvcc.String {
-		v.work.more(it.Len / bytesCopiedOfStep)
-		v.noteUse(it)
-		if v.TooLong(it.Len / dumpedAsElement) {
+		v.work.chargeBudgeted(it.Len / bytesCopiedPerStep)
+		v.recordAccess(it)
+		if v.DeferIfLong(it.Len / dumpBytesPerElement) {
 			return nil, false
 		}
 		return &rdb.Value{Type: rdb.String, String: v.text(it).Bytes()}, v.need&NeedDisk == 0
 	}
-	v.noteUse(it)
-	c := v.open(it)
-	if v.Long(c.Len()) {
+	v.recordAccess(it)
+	c := v.openCollection(it)
+	if v.DeferLongRead(c.Len()) {
 		return nil, false
 	}
-	return v.dumpedElements(it, c), true
+	return v.dumpCollection(it, c), true
 }
 
-// dumpedElements returns the value of a key with elements.
-func (v *View) dumpedElements(it mvcc.Item, c mvcc.Collection) *rdb.Value {
+// dumpCollection returns the value of a collection.
+func (v *View) dumpCollection(it mvcc.Item, c mvcc.Collection) *rdb.Value {
 	if it.Type == mvcc.Stream {
 		s := v.streamContent(&c)
-		return &rdb.Value{Type: rdb.Stream, Stream: s.dumped()}
+		return &rdb.Value{Type: rdb.Stream, Stream: s.dumpValue()}
 	}
 	d := &rdb.Value{Type: dumpType(it.Type), Form: rdb.Packed}
 	if it.Hint == HintLarge {
@@ -130,14 +129,14 @@ func (v *View) dumpedElements(it mvcc.Item, c mvcc.Collection) *rdb.Value {
 		}
 	})
 	tree.Ascend(0, func(e *mvcc.Element) bool {
-		v.work.more(stepsOfLookup + (len(e.Name)+e.Len())/bytesCopiedOfStep)
+		v.work.chargeBudgeted(stepsPerLookup + (len(e.Name)+e.Len())/bytesCopiedPerStep)
 		switch it.Type {
 		case mvcc.List:
 			d.List = append(d.List, v.ElementValue(&c, e))
 		case mvcc.Set:
 			d.Set = append(d.Set, e.Name)
 		case mvcc.Hash:
-			if e.Deadline == 0 || v.before(e.Deadline) {
+			if e.Deadline == 0 || v.notExpired(e.Deadline) {
 				d.Hash = append(d.Hash, rdb.Field{Name: e.Name, Value: v.ElementValue(&c, e), Deadline: e.Deadline})
 			}
 		case mvcc.ZSet:
@@ -158,12 +157,12 @@ func dumpType(t mvcc.Type) rdb.Type {
 // is false. If the deadline has passed, the old value is deleted and the new one is not stored.
 func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) error {
 	d := dump.v
-	_, had := tx.Lookup(key)
-	if had && !replace {
+	_, existed := tx.Lookup(key)
+	if existed && !replace {
 		return ErrBusyKey
 	}
-	if deadline != 0 && deadline <= tx.passed {
-		if had {
+	if deadline != 0 && deadline <= tx.expiryTime {
+		if existed {
 			tx.mv.Delete(tx.ks, key)
 			tx.Notify(ClassGeneric, "del", key)
 		}
@@ -174,7 +173,7 @@ func (tx *Tx) Restore(key []byte, dump Dumped, deadline int64, replace bool) err
 	} else {
 		tx.restoreElements(key, d, deadline)
 	}
-	if had {
+	if existed {
 		tx.Notify(ClassNew, "new", key) // even if it replaces a value, as in Redis
 	}
 	tx.Notify(ClassGeneric, "restore", key)
@@ -187,36 +186,36 @@ func (tx *Tx) restoreElements(key []byte, d *rdb.Value, deadline int64) {
 	var e elements
 	switch d.Type {
 	case rdb.List:
-		e = tx.restoring(key, mvcc.List, HintCompact)
+		e = tx.createForRestore(key, mvcc.List, HintCompact)
 		l := List{e}
 		l.Push(Right, d.List...)
 		e = l.elements
 	case rdb.Set:
-		e = tx.restoring(key, mvcc.Set, limits.set(d.Set))
+		e = tx.createForRestore(key, mvcc.Set, limits.setHint(d.Set))
 		for _, name := range d.Set {
 			e.put(mvcc.Element{Name: name})
 		}
 	case rdb.Hash:
-		e = tx.restoring(key, mvcc.Hash, limits.hash(d))
+		e = tx.createForRestore(key, mvcc.Hash, limits.hashHint(d))
 		for _, f := range d.Hash {
-			if f.Deadline == 0 || f.Deadline > tx.passed {
+			if f.Deadline == 0 || f.Deadline > tx.expiryTime {
 				e.put(mvcc.Element{Name: f.Name, Value: f.Value, Deadline: f.Deadline})
 			}
 		}
 		if e.Len() == 0 {
-			e.end()
+			e.deleteKey()
 			return
 		}
 	case rdb.Stream:
-		e = tx.restoring(key, mvcc.Stream, HintCompact)
+		e = tx.createForRestore(key, mvcc.Stream, HintCompact)
 		s := Stream{elements: e}
 		s.restore(d.Stream)
 		e = s.elements
 	case rdb.ZSet:
-		e = tx.restoring(key, mvcc.ZSet, limits.zset(d))
-		room := new([8]byte)
+		e = tx.createForRestore(key, mvcc.ZSet, limits.zsetHint(d))
+		buf := new([8]byte)
 		for _, m := range d.ZSet {
-			e.put(scoredElement(Scored{m.Name, m.Score}, room))
+			e.put(scoredElement(Scored{m.Name, m.Score}, buf))
 		}
 	}
 	if deadline != 0 {
@@ -226,16 +225,15 @@ func (tx *Tx) restoreElements(key []byte, d *rdb.Value, deadline int64) {
 	}
 }
 
-func (tx *Tx) restoring(key []byte, t mvcc.Type, hint uint8) elements {
+func (tx *Tx) createForRestore(key []byte, t mvcc.Type, hint uint8) elements {
 	e := tx.newElements(key, t)
-	e.make(hint)
+	e.create(hint)
 	return e
 }
 
-// Whether the content of a dump fits the compact form of its type. If it was compact in the dump, only the number of elements counts, as in
-// Redis.
+// These methods return the hint for the content of a dump: whether it fits the compact encoding of its type. If it was compact in the dump, only the number of elements counts, as in Redis.
 
-func (l *compactLimits) set(names [][]byte) uint8 {
+func (l *compactLimits) setHint(names [][]byte) uint8 {
 	for _, n := range names {
 		if _, ok := ParseInt(n); !ok {
 			return HintLarge
@@ -244,7 +242,7 @@ func (l *compactLimits) set(names [][]byte) uint8 {
 	return hintFor(int64(len(names)) <= l.setInts)
 }
 
-func (l *compactLimits) hash(d *rdb.Value) uint8 {
+func (l *compactLimits) hashHint(d *rdb.Value) uint8 {
 	fits := int64(len(d.Hash)) <= l.hashEntries
 	if d.Form != rdb.Packed {
 		for _, f := range d.Hash {
@@ -254,7 +252,7 @@ func (l *compactLimits) hash(d *rdb.Value) uint8 {
 	return hintFor(fits)
 }
 
-func (l *compactLimits) zset(d *rdb.Value) uint8 {
+func (l *compactLimits) zsetHint(d *rdb.Value) uint8 {
 	fits := int64(len(d.ZSet)) <= l.zsetEntries
 	if d.Form != rdb.Packed {
 		for _, m := range d.ZSet {

@@ -10,18 +10,18 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// swollen returns a dump of a string of about n equal bytes, compressed as much as possible.
-func swollen(n int) []byte {
+// compressedDump returns a dump of a string of about n equal bytes, compressed as much as possible.
+func compressedDump(n int) []byte {
 	const copied = 264 // bytes that three bytes of the dump copy
 	times := n / copied
 	b := binary.BigEndian.AppendUint32([]byte{0, 0xc3, 0x80}, uint32(2+3*times))
 	b = binary.BigEndian.AppendUint32(append(b, 0x80), uint32(1+copied*times))
 	b = append(append(b, 0, 'x'), slices.Repeat([]byte{0xe0, 0xff, 0}, times)...)
-	return sealed(b, rdb.Version)
+	return withDumpFooter(b, rdb.Version)
 }
 
-// sealed returns the body of a dump with its version and checksum.
-func sealed(b []byte, version uint16) []byte {
+// withDumpFooter returns the body of a dump with its version and checksum.
+func withDumpFooter(b []byte, version uint16) []byte {
 	b = binary.LittleEndian.AppendUint16(b, version)
 	jones := crc64.MakeTable(0x95ac9329ac4bc9b5)
 	return binary.LittleEndian.AppendUint64(b, ^crc64.Update(^uint64(0), jones, b))
@@ -35,7 +35,7 @@ func TestRestoreRefusesLargeContent(t *testing.T) {
 		want  error
 	}{{1 << 20, nil}, {1 << 30, ErrDump}} {
 		r.apply(1000, func(tx *Tx) {
-			if _, err := tx.ParseDump(swollen(c.bytes)); !errors.Is(err, c.want) {
+			if _, err := tx.ParseDump(compressedDump(c.bytes)); !errors.Is(err, c.want) {
 				t.Errorf("a dump that comes to %d bytes: %v, want %v", c.bytes, err, c.want)
 			}
 		})
@@ -47,7 +47,7 @@ func TestNewerDumps(t *testing.T) {
 	r := newRig(t, 1)
 	for dump, want := range map[uint16]error{rdb.VersionFields: nil, rdb.VersionFields + 1: nil, rdb.VersionMax: nil, rdb.VersionMax + 1: ErrDumpSum} {
 		r.apply(1000, func(tx *Tx) {
-			if _, err := tx.ParseDump(sealed([]byte("\x00\x01x"), dump)); err != want {
+			if _, err := tx.ParseDump(withDumpFooter([]byte("\x00\x01x"), dump)); err != want {
 				t.Errorf("a dump of version %d: %v, want %v", dump, err, want)
 			}
 		})

@@ -10,20 +10,20 @@ import (
 
 // Each of these tests guards one condition that no other test checks.
 
-// TestExpireNow: a deadline at this very millisecond ends the key in the same request.
+// TestExpireNow: a deadline at this very millisecond deletes the key in the same request.
 func TestExpireNow(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) { tx.Put([]byte("a"), text(0), nil) })
 	r.apply(1000, func(tx *Tx) {
-		met := tx.Expire([]byte("a"), 1000, 0)
-		if list := tx.Changes(); !met || len(list) != 1 || list[0].Kind != mvcc.ChangeDelete {
-			t.Errorf("Expire(a, now) = %v, with the changes %+v, want one deletion", met, list)
+		applied := tx.Expire([]byte("a"), 1000, 0)
+		if list := tx.Changes(); !applied || len(list) != 1 || list[0].Kind != mvcc.ChangeDelete {
+			t.Errorf("Expire(a, now) = %v, with the changes %+v, want one deletion", applied, list)
 		}
 	})
 }
 
-// TestLeaseEndsByLogTime: a lease ends when log time reaches its deadline, and not when a proposer's clock does.
-func TestLeaseEndsByLogTime(t *testing.T) {
+// TestLeaseExpiresByLogTime: a lease expires when log time reaches its deadline, and not when a proposer's clock does.
+func TestLeaseExpiresByLogTime(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {
 		if _, err := tx.Grant(5, 10); err != nil {
@@ -35,7 +35,7 @@ func TestLeaseEndsByLogTime(t *testing.T) {
 		there bool
 	}{{1009, true}, {1010, false}} {
 		r.apply(step.now, func(tx *Tx) {
-			tx.CountFrom(9000)
+			tx.SetTTLBase(9000)
 			if tx.RevokeDue(5); tx.HasLease(5) != step.there {
 				t.Errorf("at %d of log time the lease is there: %v, want %v", step.now, !step.there, step.there)
 			}
@@ -68,8 +68,8 @@ func TestRevokeInOrder(t *testing.T) {
 	})
 }
 
-// TestPutBehindAnEndedPut: a value that was written with a deadline in the past has ended when the same request writes the key again.
-func TestPutBehindAnEndedPut(t *testing.T) {
+// TestPutAfterExpiredPut: a value that was written with a deadline in the past has expired when the same request writes the key again.
+func TestPutAfterExpiredPut(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {
 		tx.Put([]byte("a"), text(999), nil)
@@ -80,19 +80,19 @@ func TestPutBehindAnEndedPut(t *testing.T) {
 	})
 }
 
-// TestLeastMemoryBounds: the member with the least memory sets the bound, whatever order a map has its members in.
-func TestLeastMemoryBounds(t *testing.T) {
+// TestSmallestMemberSetsBounds: the member with the least memory sets the bound, whatever order a map has its members in.
+func TestSmallestMemberSetsBounds(t *testing.T) {
 	config := map[string]string{}
 	for node := range uint64(50) {
-		config[MemoryOf(node)] = strconv.FormatUint(1000*(50-node), 10)
+		config[MemberMemoryDirective(node)] = strconv.FormatUint(1000*(50-node), 10)
 	}
-	if got := boundsOf(config).resultBytes; got != 1000/resultShare {
-		t.Errorf("the bound is %d, want %d", got, 1000/resultShare)
+	if got := boundsOf(config).resultBytes; got != 1000/resultMemoryDivisor {
+		t.Errorf("the bound is %d, want %d", got, 1000/resultMemoryDivisor)
 	}
 }
 
-// TestRemoveMost: LREM with the least count there is means all from the right.
-func TestRemoveMost(t *testing.T) {
+// TestRemoveWithMinInt64Count: LREM with the smallest possible count removes all matches from the right.
+func TestRemoveWithMinInt64Count(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {
 		l, err := tx.List([]byte("l"))

@@ -7,15 +7,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Notes about a collection, in mvcc.Attr.Hint. They record Redis' internal form, which only OBJECT ENCODING shows. As in Redis, a collection
-// that has outgrown its compact form does not return to it. The numbers are on disk and never reused.
+// Values of mvcc.Attr.Hint for a collection. They record Redis' internal encoding, which only OBJECT ENCODING shows. As in Redis, a collection that has outgrown its compact encoding does not return to it. The numbers are on disk and never reused.
 const (
-	HintCompact uint8 = 0 // "listpack", of a set "intset"
+	HintCompact uint8 = 0 // "listpack", or "intset" for a set
 	HintLarge   uint8 = 1 // "hashtable", "skiplist"
 )
 
-// Limits of the compact forms, set by the directives *-max-listpack-*. The hint that is stored depends on them, so they are the same on every
-// replica.
+// compactLimits are the limits of the compact encodings, set by the directives *-max-listpack-*. The stored hint depends on them, so they are the same on every replica.
 type compactLimits struct {
 	hashEntries, hashValue     int64
 	zsetEntries, zsetValue     int64
@@ -32,8 +30,8 @@ func defaultLimits() compactLimits {
 	}
 }
 
-// use applies a directive.
-func (l *compactLimits) use(name, value string) {
+// configure applies a directive.
+func (l *compactLimits) configure(name, value string) {
 	into := map[string]*int64{
 		"hash-max-listpack-entries": &l.hashEntries, "hash-max-listpack-value": &l.hashValue,
 		"zset-max-listpack-entries": &l.zsetEntries, "zset-max-listpack-value": &l.zsetValue,
@@ -45,17 +43,17 @@ func (l *compactLimits) use(name, value string) {
 	}
 }
 
-// elements is a key's collection while a command changes it. The first element creates the key, and the key is deleted with the last one.
+// elements is a handle for changing the collection at a key. Adding the first element creates the key, and removing the last one deletes it.
 type elements struct {
-	tx   *Tx
-	key  []byte
-	typ  mvcc.Type
-	it   mvcc.Item
-	live bool // the key exists
-	anew bool // the command makes it as a whole
+	tx        *Tx
+	key       []byte
+	typ       mvcc.Type
+	it        mvcc.Item
+	live      bool // the key exists
+	replacing bool // the command builds the collection as a whole, replacing any old value
 }
 
-// elements finds the collection at key; an absent one is no error.
+// elements finds the collection at key. A missing key is not an error.
 func (tx *Tx) elements(key []byte, t mvcc.Type) (e elements, err error) {
 	e.tx, e.key, e.typ = tx, key, t
 	if e.live = tx.find(&e.it, tx.ks, key); e.live && e.it.Type != t {
@@ -64,18 +62,18 @@ func (tx *Tx) elements(key []byte, t mvcc.Type) (e elements, err error) {
 	return e, nil
 }
 
-// newElements returns an absent collection at key. Its first element supersedes whatever the key has.
+// newElements returns an empty collection for key. Adding its first element replaces the key's current value.
 func (tx *Tx) newElements(key []byte, t mvcc.Type) elements {
-	return elements{tx: tx, key: key, typ: t, anew: true}
+	return elements{tx: tx, key: key, typ: t, replacing: true}
 }
 
-// now returns the present collection. The key must be live. What the collection returns is valid until the next change.
-func (e *elements) now() mvcc.Collection { return e.tx.mv.Collection(e.it) }
+// collection returns the current collection. The key must exist. Values read from it are valid until the next change.
+func (e *elements) collection() mvcc.Collection { return e.tx.mv.Collection(e.it) }
 
-// searched is now for a walk that may pass all elements.
-func (e *elements) searched() mvcc.Collection {
-	c := e.now()
-	e.tx.work.budget.use(&c)
+// collectionForScan is like collection, and adds the steps for visiting all elements to the budget.
+func (e *elements) collectionForScan() mvcc.Collection {
+	c := e.collection()
+	e.tx.work.budget.grantCollection(&c)
 	return c
 }
 
@@ -90,7 +88,7 @@ func (e *elements) Len() int {
 	return e.tx.mv.Count(&e.it)
 }
 
-// lookup returns the element of a name, or nil. It is valid until the next look-up or change.
+// lookup returns the element with that name, or nil. It is valid until the next lookup or change.
 func (e *elements) lookup(name []byte) *mvcc.Element {
 	if !e.live {
 		return nil
@@ -98,8 +96,8 @@ func (e *elements) lookup(name []byte) *mvcc.Element {
 	return e.tx.mv.Find(&e.it, name)
 }
 
-// make creates the key, with the deadline or lease in a, and raises the event "new".
-func (e *elements) make(hint uint8) {
+// create creates the key, and raises the event "new" unless it replaces another value.
+func (e *elements) create(hint uint8) {
 	_, was := e.tx.Lookup(e.key)
 	e.it = e.tx.mv.Make(e.tx.ks, e.key, mvcc.Attr{Type: e.typ, Hint: hint})
 	e.live = true
@@ -115,35 +113,34 @@ func (e *elements) Reserve(n int) {
 	}
 }
 
-// put adds or supersedes an element, and reports whether it added one. It copies the element.
+// put adds or replaces an element, and reports whether it added one. It copies the element.
 func (e *elements) put(el mvcc.Element) bool {
-	if e.anew {
-		e.tx.work.budget.owe(stepsOfStored)
+	if e.replacing {
+		e.tx.work.budget.deferSteps(stepsPerStoredElement)
 	}
 	if !e.live {
-		e.make(HintCompact)
+		e.create(HintCompact)
 	}
 	e.tx.countElement(len(el.Name) + len(el.Value))
 	return e.tx.mv.PutElement(e.it.Ref, el)
 }
 
-// countElement counts the work for an element with so many bytes that is stored.
+// countElement charges the work for storing an element of that many bytes.
 func (tx *Tx) countElement(bytes int) {
-	tx.work.read(bytes)
-	tx.takeElement(bytes)
+	tx.work.chargeRead(bytes)
+	tx.chargeLongElement(bytes)
 }
 
-// remove removes an element, and the key with its last one; false if the element is not there. A caller that raises an event for the element
-// calls Gone after that event.
+// remove removes an element, and deletes the key if it was the last one. It returns false if there is no such element. A caller that raises an event for the element calls NotifyIfDeleted after that event.
 func (e *elements) remove(el mvcc.Element) bool {
 	if !e.live {
 		return false
 	}
 	if e.Len() == 1 {
-		if !e.has(e.now(), el) {
+		if !e.has(e.collection(), el) {
 			return false
 		}
-		e.end()
+		e.deleteKey()
 		return true
 	}
 	return e.tx.mv.DeleteElement(e.it.Ref, el)
@@ -161,23 +158,23 @@ func (e *elements) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
 	return ok
 }
 
-// end deletes the key with all remaining elements.
-func (e *elements) end() {
+// deleteKey deletes the key with all remaining elements.
+func (e *elements) deleteKey() {
 	e.tx.mv.Delete(e.tx.ks, e.key)
 	e.live = false
 }
 
-// Gone raises the event "del" if the key went with its last element. Call it after the event of the removal.
-func (e *elements) Gone() {
+// NotifyIfDeleted raises the event "del" if the key was deleted with its last element. Call it after the event for the removal.
+func (e *elements) NotifyIfDeleted() {
 	if !e.live {
 		e.tx.Notify(ClassGeneric, "del", e.key)
 	}
 }
 
-// large notes that the collection has outgrown its compact form.
-func (e *elements) large() {
+// markLarge records that the collection has outgrown its compact encoding.
+func (e *elements) markLarge() {
 	if !e.live {
-		e.make(HintLarge)
+		e.create(HintLarge)
 	} else if e.it.Hint == HintCompact {
 		a := e.it.Attr
 		a.Hint = HintLarge
@@ -186,29 +183,28 @@ func (e *elements) large() {
 	}
 }
 
-// longMin is the number of elements from which a walk over a collection, or a reply with so many, is too long for an event loop.
+// longMin is the number of elements from which a scan of a collection, or a reply, takes too long for an event loop.
 const longMin = 4096
 
-// Long notes a walk over n elements, and reports whether the view leaves it to another goroutine.
-func (v *View) Long(n int) bool {
-	v.Walked(n)
-	if n < math.MaxInt { // which stands for an unknown number
-		v.work.budget.spend(int64(n) * stepsOfReply) // scripts count their replies themselves
+// DeferLongRead charges for visiting n elements and returning them in a reply. It reports whether the view defers the read to another goroutine.
+func (v *View) DeferLongRead(n int) bool {
+	v.ChargeWalk(n)
+	if n < math.MaxInt { // MaxInt stands for an unknown number
+		v.work.budget.spend(int64(n) * stepsPerReplyItem) // scripts count their replies themselves
 	}
-	return v.TooLong(n)
+	return v.DeferIfLong(n)
 }
 
-// TooLong is Long for a walk that may end early. The caller tells Walked how far the walk went.
-func (v *View) TooLong(n int) bool {
-	if n < longMin || !v.Hurried() {
+// DeferIfLong is DeferLongRead for a scan that may end early. It charges nothing: the caller passes the number of visited elements to ChargeWalk.
+func (v *View) DeferIfLong(n int) bool {
+	if n < longMin || !v.DefersLongReads() {
 		return false
 	}
 	v.need |= NeedLong
 	return true
 }
 
-// Elements returns the collection at key, which must be of type t. It returns false if there is none, and ErrWrongType if it is of another
-// type. It counts as a use of the key. The collection is valid as long as the view.
+// Elements returns the collection at key, which must be of type t. It returns false if there is none, and ErrWrongType if it is of another type. It counts as an access to the key. The collection is valid as long as the view.
 func (v *View) Elements(key []byte, t mvcc.Type) (mvcc.Collection, bool, error) {
 	it, ok := v.Lookup(key)
 	if !ok {
@@ -217,8 +213,8 @@ func (v *View) Elements(key []byte, t mvcc.Type) (mvcc.Collection, bool, error) 
 	if it.Type != t {
 		return mvcc.Collection{}, false, ErrWrongType
 	}
-	v.noteUse(it)
-	return v.open(it), true, nil
+	v.recordAccess(it)
+	return v.openCollection(it), true, nil
 }
 
 // ElementValue returns the value of an element, and reads it from disk if it is cold. The element is in the store, or was before this request.
@@ -229,8 +225,7 @@ func (tx *Tx) ElementValue(e *mvcc.Element) []byte {
 	return tx.work.budget.coldValue(e, tx.mv.LoadElement)
 }
 
-// ElementValue returns the value of an element of a collection that this view opened. If a cold value may not be read, the view notes NeedDisk
-// and returns nil.
+// ElementValue returns the value of an element of a collection that this view opened. If a cold value may not be read, the view sets NeedDisk and returns nil.
 func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 	if e.Cold == 0 {
 		return e.Value
@@ -239,7 +234,7 @@ func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 		v.need |= NeedDisk
 		return nil
 	}
-	v.loads(e.Cold)
+	v.chargeDiskRead(e.Cold)
 	return v.work.budget.coldValue(e, c.Load)
 }
 
@@ -248,20 +243,20 @@ func (v *View) ElementIs(c *mvcc.Collection, e *mvcc.Element, value []byte) bool
 	if e.Len() != len(value) {
 		return false
 	}
-	v.Read(len(value))
+	v.ChargeRead(len(value))
 	return string(v.ElementValue(c, e)) == string(value)
 }
 
-// copiedAtOnce is how many elements copyElements reads before it writes them. So few are still in the processor's cache when they are written.
-const copiedAtOnce = 1024
+// copyBatchSize is how many elements copyElements reads before it writes them. That many are still in the CPU cache when they are written.
+const copyBatchSize = 1024
 
 // copyElements makes dest a collection with the elements of an item. Each element is a change.
 func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 	n := tx.mv.Collection(it).Len()
-	tx.work.budget.owe(n * stepsOfStored)
+	tx.work.budget.deferSteps(n * stepsPerStoredElement)
 	tx.beginStore(n)
 	made := tx.mv.Make(to, dest, it.Attr)
-	if tx.mv.Many(n) && (it.Type != mvcc.Hash || n > mvcc.OrderedFieldsMax) { // the revisions of a small hash are its order
+	if tx.mv.IsBulkChange(n) && (it.Type != mvcc.Hash || n > mvcc.OrderedFieldsMax) { // the field order of a small hash is given by their revisions
 		tx.mv.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
 			tx.countElement(len(e.Name) + e.Len())
 			return true
@@ -270,9 +265,9 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 		return
 	}
 	if it.Type == mvcc.Stream {
-		tx.copySide(it, &made)
+		tx.copyStreamMeta(it, &made)
 	}
-	list := make([]mvcc.Element, 0, min(n, copiedAtOnce))
+	list := make([]mvcc.Element, 0, min(n, copyBatchSize))
 	var strings arena
 	for at := 0; at < n; at += len(list) {
 		list, strings.block = list[:0], strings.block[:0]
@@ -280,7 +275,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.Keyspace, dest []byte) {
 			list = append(list, mvcc.Element{
 				Major: e.Major, Name: strings.copy(e.Name), Value: strings.copy(tx.ElementValue(e)), Deadline: e.Deadline,
 			})
-			return len(list) < copiedAtOnce
+			return len(list) < copyBatchSize
 		})
 		for _, e := range list {
 			tx.countElement(len(e.Name) + len(e.Value))

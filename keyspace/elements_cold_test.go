@@ -6,11 +6,11 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// TestColdValuesAreReadOnce: a request that passes the same elements again and again reads them from disk once, as far as it has room.
+// TestColdValuesAreReadOnce: a request that visits the same elements repeatedly reads them from disk once, as far as they fit its cache.
 func TestColdValuesAreReadOnce(t *testing.T) {
-	const room = 8
+	const capacity = 8
 	var b Budget
-	value, loads := make([]byte, coldBytesMax/room-coldOverhead), 0
+	value, loads := make([]byte, coldBytesMax/capacity-coldOverhead), 0
 	pass := func(elements int) int {
 		b.BeginCall()
 		loads = 0
@@ -24,12 +24,12 @@ func TestColdValuesAreReadOnce(t *testing.T) {
 	}
 	for range 2 {
 		b.Reset(1)
-		for i := range coldCommandAt {
-			if got := pass(room); got != room {
-				t.Errorf("command %d reads %d values, want %d", i+1, got, room)
+		for i := range coldCacheFromCommand {
+			if got := pass(capacity); got != capacity {
+				t.Errorf("command %d reads %d values, want %d", i+1, got, capacity)
 			}
 		}
-		if within, beyond, again := pass(room), pass(room+1), pass(room+1); within != 0 || beyond != 1 || again != 1 {
+		if within, beyond, again := pass(capacity), pass(capacity+1), pass(capacity+1); within != 0 || beyond != 1 || again != 1 {
 			t.Errorf("later commands read %d, %d and %d values, want 0, 1 and 1", within, beyond, again)
 		}
 	}

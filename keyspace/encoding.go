@@ -6,11 +6,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file names the internal form that Redis would give a collection.
+// This file names the internal encoding that Redis would give a collection.
 //
-// Hashes, sorted sets and sets of integers store a hint, since Redis never converts them back to
-// their compact form. For lists and other sets the form follows from the present elements. A hint
-// would be more exact after removals, but the collections that earlier releases stored have none.
+// Hashes, sorted sets and sets of integers store a hint, because Redis never converts them back to their compact encoding. For lists and other sets the encoding is derived from the current elements. A hint would be more exact after removals, but the collections that earlier releases stored have none.
 
 // The layout of Redis' listpack.
 const (
@@ -24,12 +22,12 @@ const (
 // Encoding returns the name of Redis' internal form for a collection.
 func (v *View) Encoding(it mvcc.Item) string {
 	switch {
-	case it.Type == mvcc.Hash && it.Hint == HintCompact && v.open(it).Volatile > 0:
-		return "listpackex" // the form with room for deadlines
+	case it.Type == mvcc.Hash && it.Hint == HintCompact && v.openCollection(it).Volatile > 0:
+		return "listpackex" // the encoding that supports field deadlines
 	case !v.Since(SemanticsOfRelease4):
-	case it.Type == mvcc.List && v.listIsListpack(v.open(it)):
+	case it.Type == mvcc.List && v.listIsListpack(v.openCollection(it)):
 		return "listpack"
-	case it.Type == mvcc.Set && it.Hint == HintLarge && v.setIsListpack(v.open(it)):
+	case it.Type == mvcc.Set && it.Hint == HintLarge && v.setIsListpack(v.openCollection(it)):
 		return "listpack"
 	}
 	return encoding(it)
@@ -62,7 +60,7 @@ func (v *View) ScansWhole(m *Members, cursor uint64) bool {
 // setIsListpack reports whether a set is within set-max-listpack-entries and -value.
 func (v *View) setIsListpack(c mvcc.Collection) bool {
 	limits := &v.space.limits
-	if int64(c.Len()) > limits.setEntries || v.Long(c.Len()) {
+	if int64(c.Len()) > limits.setEntries || v.DeferLongRead(c.Len()) {
 		return false
 	}
 	fits := true
@@ -82,7 +80,7 @@ func (v *View) listIsListpack(c mvcc.Collection) bool {
 	} else if int64(c.Len()) > max(size, 1) {
 		return false
 	}
-	if free -= listpackOverhead; c.Len() > free/listpackEntryMin || v.Long(c.Len()) {
+	if free -= listpackOverhead; c.Len() > free/listpackEntryMin || v.DeferLongRead(c.Len()) {
 		return false
 	}
 	c.Ascend(0, func(e *mvcc.Element) bool {

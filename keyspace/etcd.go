@@ -8,24 +8,24 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The group keeps these facts about etcd's clients among its directives.
+// The group stores the state of its etcd API among its directives.
 const (
 	etcdDatabase  = "etcd-database"
-	etcdFloor     = "etcd-floor"   // the revision to which they have compacted
-	etcdURLPrefix = "member-etcd/" // with the id of a member: its URL for them, or nothing
+	etcdFloor     = "etcd-floor"   // the revision to which etcd clients have compacted
+	etcdURLPrefix = "member-etcd/" // followed by a member ID: that member's URL for etcd clients, or empty
 )
 
-// etcdFacts are those facts, parsed.
-type etcdFacts struct {
+// etcdState holds the parsed values of those directives.
+type etcdState struct {
 	database uint32
 	floor    uint64
 	urls     map[uint64]string // never changed, only replaced
 }
 
-func etcdFactsOf(config map[string]string) etcdFacts {
+func parseEtcdState(config map[string]string) etcdState {
 	database, _ := strconv.ParseUint(config[etcdDatabase], 10, 31) // 0 if it is not set
 	floor, _ := strconv.ParseUint(config[etcdFloor], 10, 64)
-	f := etcdFacts{uint32(database), floor, map[uint64]string{}}
+	f := etcdState{uint32(database), floor, map[uint64]string{}}
 	for name, url := range config {
 		id, ok := strings.CutPrefix(name, etcdURLPrefix)
 		if node, err := strconv.ParseUint(id, 10, 64); ok && err == nil && url != "" {
@@ -35,8 +35,8 @@ func etcdFactsOf(config map[string]string) etcdFacts {
 	return f
 }
 
-// EtcdURLOf returns the name with which Configure sets the URL at which a member serves etcd's clients. An empty value means that it serves none.
-func EtcdURLOf(node uint64) string { return etcdURLPrefix + strconv.FormatUint(node, 10) }
+// EtcdURLDirective returns the name under which Configure sets the URL at which a member serves etcd clients. An empty value means that it does not serve them.
+func EtcdURLDirective(node uint64) string { return etcdURLPrefix + strconv.FormatUint(node, 10) }
 
 // EtcdURLs returns those URLs by member. It needs the store's read lock. The caller may keep the map, and must not change it.
 func (s *Space) EtcdURLs() map[uint64]string { return s.etcd.urls }
@@ -44,26 +44,25 @@ func (s *Space) EtcdURLs() map[uint64]string { return s.etcd.urls }
 // EtcdFloor returns the revision to which etcd's clients have compacted. The store may have more history, or less. It needs the store's read lock.
 func (s *Space) EtcdFloor() uint64 { return s.etcd.floor }
 
-// spares reports whether a policy must leave a database alone, since etcd's clients expect their keys to stay. Those keys have no deadlines of
-// their own, so the volatile policies never take them.
-func (s *Space) spares(p Policy, db uint32) bool {
+// exemptFromEviction reports whether a policy must not evict from a database, because etcd clients expect their keys to stay. Those keys have no deadlines of their own, so the volatile policies never evict them anyway.
+func (s *Space) exemptFromEviction(p Policy, db uint32) bool {
 	return len(s.etcd.urls) > 0 && db == s.etcd.database && !p.Volatile()
 }
 
-// RaiseEtcdFloor compacts for etcd's clients alone. The errors are mvcc's ErrCompacted and ErrFuture.
+// RaiseEtcdFloor compacts the history for etcd clients only. The errors are mvcc.ErrCompacted and mvcc.ErrFuture.
 func (tx *Tx) RaiseEtcdFloor(rev uint64) error {
 	switch floor := tx.space.etcd.floor; {
 	case rev <= floor && floor > 0:
 		return mvcc.ErrCompacted
-	case rev > tx.Reached():
+	case rev > tx.LatestRevision():
 		return mvcc.ErrFuture
 	}
 	tx.Configure(etcdFloor, strconv.FormatUint(rev, 10))
 	return nil
 }
 
-// KeptForEtcd returns mvcc's ErrCompacted or ErrFuture unless etcd's clients could read a revision just before this request.
-func (tx *Tx) KeptForEtcd(rev uint64) error {
+// CheckEtcdRevision returns mvcc.ErrCompacted or mvcc.ErrFuture unless etcd clients could read rev just before this request.
+func (tx *Tx) CheckEtcdRevision(rev uint64) error {
 	if rev > tx.mv.View().Revision() {
 		return mvcc.ErrFuture
 	}
@@ -73,13 +72,12 @@ func (tx *Tx) KeptForEtcd(rev uint64) error {
 	return nil
 }
 
-// BeginEtcd gives a store without revisions its first one, since 0 means "none" to etcd's clients. It sets and deletes the empty key,
-// which they cannot see. It also lowers a floor that is above the revision, as in a backup of the past.
-func (tx *Tx) BeginEtcd() {
-	if tx.space.etcd.floor > tx.Reached() {
-		tx.Configure(etcdFloor, strconv.FormatUint(tx.Reached(), 10))
+// InitEtcd creates the first revision of an empty store, because revision 0 means "none" to etcd clients. It does so by setting and deleting the empty key, which they cannot see. It also lowers a floor that is above the current revision, as happens in a backup of an earlier revision.
+func (tx *Tx) InitEtcd() {
+	if tx.space.etcd.floor > tx.LatestRevision() {
+		tx.Configure(etcdFloor, strconv.FormatUint(tx.LatestRevision(), 10))
 	}
-	if tx.Reached() == 0 {
+	if tx.LatestRevision() == 0 {
 		tx.mv.Put(tx.ks, []byte{}, mvcc.Attr{Type: mvcc.String}, nil)
 		tx.mv.Delete(tx.ks, []byte{})
 	}

@@ -8,25 +8,22 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// When memory is short, the node that proposes chooses which keys to evict, by what it knows of their uses. The log entry names them with the
-// revisions that the node saw. So every replica evicts the same keys, and a key that changed meanwhile stays.
+// When memory is short, the proposing node chooses which keys to evict, based on its own access statistics. The log entry names the keys with the revisions that the node saw. So every replica evicts the same keys, and a key that has changed in the meantime is not evicted.
 //
-// Keys are chosen as in Redis: a few keys are sampled in each database, a pool keeps the best candidates seen so far, and the best of these is
-// evicted. (A list in order of use would be exact, but each read would have to write to shared memory.) Only volatile-ttl is exact, since
-// deadlines are kept in order anyway.
+// Keys are chosen as in Redis: a few keys are sampled in each database, a pool keeps the best candidates seen so far, and the best of these is evicted. (An LRU list would be exact, but each read would have to write to shared memory.) Only volatile-ttl is exact, because deadlines are kept in order anyway.
 
-// Limits of the choice.
+// Limits of the victim selection.
 const (
-	poolMax       = 16  // candidates kept from one choice to the next
-	pickTries     = 8   // rounds of samples without a result before keys are tried in order
-	volatileTries = 256 // keys sampled to find one with a deadline, where few have one
-	volatileFew   = 1024
+	poolMax         = 16  // candidates kept from one selection to the next
+	pickTries       = 8   // rounds of samples without a result before keys are tried in order
+	volatileTries   = 256 // keys sampled to find one with a deadline, where few have one
+	volatileWalkMax = 1024
 )
 
 // EvictOptions say which keys to evict, and how many.
 type EvictOptions struct {
 	Policy  Policy
-	Samples int    // of each database, for each evicted key
+	Samples int    // keys sampled per database for each evicted key
 	Now     int64  // this node's estimate of log time
 	Seed    uint64 // for random choices
 	Bytes   int64  // to be freed
@@ -46,7 +43,7 @@ type Victim struct {
 type Evictor struct {
 	pool   []candidate         // the best candidate last
 	chosen map[mvcc.Ref]uint64 // victims that are not evicted yet, with the revisions seen
-	next   int                 // the database from which the random policies take the next key
+	nextDB int                 // the database from which the random policies take the next key
 }
 
 type candidate struct {
@@ -56,25 +53,24 @@ type candidate struct {
 	mod   uint64
 }
 
-// choice is one call of Choose.
-type choice struct {
+// selection is the state of one call of Choose.
+type selection struct {
 	*Evictor
 	space   *Space
 	o       EvictOptions
 	decay   int64
-	chance  rng
+	random  rng
 	view    mvcc.View
 	dbs     []mvcc.DatabaseBinding
 	victims []Victim
 	bytes   int64
 }
 
-// Choose picks keys that free the number of bytes asked for, or fewer if there are not enough. It does not pick them again until Release is
-// called for them. It needs the store's read lock.
+// Choose picks keys that free the requested number of bytes, or fewer if there are not enough keys. It does not pick them again until Release is called for them. It needs the store's read lock.
 func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
-	c := choice{Evictor: e, space: s, o: o, decay: s.Uses.load().DecayMinutes, chance: rng{o.Seed}, view: s.Store.View()}
+	c := selection{Evictor: e, space: s, o: o, decay: s.Access.load().DecayMinutes, random: rng{o.Seed}, view: s.Store.View()}
 	for _, b := range c.view.Databases() {
-		if c.count(b.Keyspace) > 0 && !s.spares(o.Policy, b.Database) {
+		if c.count(b.Keyspace) > 0 && !s.exemptFromEviction(o.Policy, b.Database) {
 			c.dbs = append(c.dbs, b)
 		}
 	}
@@ -86,11 +82,11 @@ func (e *Evictor) Choose(s *Space, o EvictOptions) []Victim {
 	}
 	switch o.Policy {
 	case VolatileTTL:
-		c.soonest()
+		c.chooseByDeadline()
 	case AllKeysRandom, VolatileRandom:
-		c.random()
+		c.chooseRandom()
 	case AllKeysLRU, AllKeysLFU, VolatileLRU, VolatileLFU:
-		c.worst()
+		c.chooseBySampling()
 	}
 	return c.victims
 }
@@ -102,7 +98,7 @@ func (e *Evictor) Release(victims []Victim) {
 	}
 }
 
-// Evictable reports whether the policy allows to evict any key. It needs the store's read lock.
+// Evictable reports whether the policy allows any key to be evicted. It needs the store's read lock.
 func (s *Space) Evictable(p Policy) bool {
 	if p == NoEviction {
 		return false
@@ -111,26 +107,28 @@ func (s *Space) Evictable(p Policy) bool {
 		return s.Volatile() > 0
 	}
 	v := s.Store.View()
-	return slices.ContainsFunc(v.Databases(), func(b mvcc.DatabaseBinding) bool { return v.Len(b.Keyspace) > 0 && !s.spares(p, b.Database) })
+	return slices.ContainsFunc(v.Databases(), func(b mvcc.DatabaseBinding) bool {
+		return v.Len(b.Keyspace) > 0 && !s.exemptFromEviction(p, b.Database)
+	})
 }
 
-// count returns how many keys of the keyspace the policy allows to evict.
-func (c *choice) count(ks mvcc.Keyspace) int {
+// count returns how many keys of the keyspace are evictable under the policy.
+func (c *selection) count(ks mvcc.Keyspace) int {
 	if !c.o.Policy.Volatile() {
 		return c.view.Len(ks)
 	}
-	if q := c.space.due.queues[ks]; q != nil {
+	if q := c.space.keyDeadlines.queues[ks]; q != nil {
 		return q.Len()
 	}
 	return 0
 }
 
-func (c *choice) enough() bool { return c.bytes >= c.o.Bytes || len(c.victims) >= c.o.Max }
+func (c *selection) enough() bool { return c.bytes >= c.o.Bytes || len(c.victims) >= c.o.Max }
 
-// take makes a key a victim, unless it has changed since it was seen or is one already.
-func (c *choice) take(db uint32, ref mvcc.Ref, mod uint64) bool {
+// addVictim makes a key a victim, unless it has changed since it was seen or is a victim already.
+func (c *selection) addVictim(db uint32, ref mvcc.Ref, mod uint64) bool {
 	_, it, ok := c.space.Store.ByRef(ref)
-	if !ok || it.Mod.Main != mod || c.going(it) || c.space.spares(c.o.Policy, db) {
+	if !ok || it.Mod.Main != mod || c.ineligible(it) || c.space.exemptFromEviction(c.o.Policy, db) {
 		return false
 	}
 	v := Victim{DB: db, Key: slices.Clone(it.Key), Ref: ref, Mod: mod, Bytes: c.space.Store.KeyMemory(ref)}
@@ -140,19 +138,19 @@ func (c *choice) take(db uint32, ref mvcc.Ref, mod uint64) bool {
 	return true
 }
 
-func (c *choice) going(it mvcc.Item) bool {
+func (c *selection) ineligible(it mvcc.Item) bool {
 	mod, chosen := c.chosen[it.Ref]
 	return chosen && mod == it.Mod.Main || !c.space.slots.ServesKey(it.Key)
 }
 
-// worst chooses by the order of the policy, among samples.
-func (c *choice) worst() {
+// chooseBySampling picks victims among sampled keys, in the order of the policy.
+func (c *selection) chooseBySampling() {
 	for tries := 0; !c.enough(); {
 		c.sample()
-		if c.takeWorst() {
+		if c.takeBestCandidate() {
 			tries = 0
 		} else if tries++; tries > pickTries {
-			if c.lookThrough(); !c.takeWorst() {
+			if c.scanCandidates(); !c.takeBestCandidate() {
 				return
 			}
 			tries = 0
@@ -160,12 +158,12 @@ func (c *choice) worst() {
 	}
 }
 
-// takeWorst takes the best candidate of the pool that still exists.
-func (c *choice) takeWorst() bool {
+// takeBestCandidate takes the best candidate of the pool that still exists.
+func (c *selection) takeBestCandidate() bool {
 	for n := len(c.pool); n > 0; n-- {
-		worst := c.pool[n-1]
+		best := c.pool[n-1]
 		c.pool = c.pool[:n-1]
-		if c.take(worst.db, worst.ref, worst.mod) {
+		if c.addVictim(best.db, best.ref, best.mod) {
 			return true
 		}
 	}
@@ -173,7 +171,7 @@ func (c *choice) takeWorst() bool {
 }
 
 // sample puts some keys of each database into the pool.
-func (c *choice) sample() {
+func (c *selection) sample() {
 	for _, b := range c.dbs {
 		for range c.o.Samples {
 			if it, ok := c.pick(b.Keyspace); ok {
@@ -184,8 +182,8 @@ func (c *choice) sample() {
 }
 
 // consider puts a key into the pool if it is among the best candidates.
-func (c *choice) consider(db uint32, it mvcc.Item) {
-	if c.going(it) {
+func (c *selection) consider(db uint32, it mvcc.Item) {
+	if c.ineligible(it) {
 		return
 	}
 	k := candidate{c.score(it), db, it.Ref, it.Mod.Main}
@@ -202,33 +200,33 @@ func (c *choice) consider(db uint32, it mvcc.Item) {
 }
 
 // score returns a number that is higher the sooner the key should be evicted.
-func (c *choice) score(it mvcc.Item) int64 {
-	u := c.space.usesOf(it.Ref, c.o.Now)
+func (c *selection) score(it mvcc.Item) int64 {
+	u := c.space.accessInfoOf(it.Ref, c.o.Now)
 	if c.o.Policy.LFU() {
-		return useCounterMax - int64(u.frequency(c.o.Now, c.decay))
+		return lfuCounterMax - int64(u.frequency(c.o.Now, c.decay))
 	}
 	return c.o.Now - u.at
 }
 
-// pick returns a random key that the policy allows to evict. It may be a victim already.
-func (c *choice) pick(ks mvcc.Keyspace) (it mvcc.Item, ok bool) {
+// pick returns a random key that is evictable under the policy. It may be a victim already.
+func (c *selection) pick(ks mvcc.Keyspace) (it mvcc.Item, ok bool) {
 	if !c.o.Policy.Volatile() {
-		return c.view.Random(ks, c.chance.next())
+		return c.view.Random(ks, c.random.next())
 	}
 	n := c.count(ks)
 	if n == 0 {
 		return mvcc.Item{}, false
 	}
-	if n > volatileFew || n > c.view.Len(ks)/volatileFew {
+	if n > volatileWalkMax || n > c.view.Len(ks)/volatileWalkMax {
 		for range volatileTries {
-			if it, ok = c.view.Random(ks, c.chance.next()); !ok || isVolatile(it) {
+			if it, ok = c.view.Random(ks, c.random.next()); !ok || isVolatile(it) {
 				return it, ok
 			}
 		}
 	}
-	// There are few such keys, or they are rare, so the first of them are counted.
-	at := int(c.chance.next() % uint64(min(n, volatileFew)))
-	c.space.due.queues[ks].Due(math.MaxInt64, func(_ int64, ref mvcc.Ref) bool {
+	// Keys with a deadline are few or rare, so pick one among the first of the deadline queue.
+	at := int(c.random.next() % uint64(min(n, volatileWalkMax)))
+	c.space.keyDeadlines.queues[ks].Due(math.MaxInt64, func(_ int64, ref mvcc.Ref) bool {
 		if at--; at < 0 {
 			_, it, ok = c.space.Store.ByRef(ref)
 		}
@@ -240,8 +238,8 @@ func (c *choice) pick(ks mvcc.Keyspace) (it mvcc.Item, ok bool) {
 // isVolatile reports whether a key has a deadline of its own. Keys of a shared lease are deleted together or not at all.
 func isVolatile(it mvcc.Item) bool { return it.Lease == 0 && it.Deadline != 0 }
 
-// lookThrough considers keys in order. It is for the case that random samples find only keys that are victims already.
-func (c *choice) lookThrough() {
+// scanCandidates considers keys in order. It is the fallback when random samples find only keys that are victims already.
+func (c *selection) scanCandidates() {
 	for _, b := range c.dbs {
 		c.inOrder(b, func(it mvcc.Item) bool {
 			c.consider(b.Database, it)
@@ -250,29 +248,28 @@ func (c *choice) lookThrough() {
 	}
 }
 
-// inOrder calls fn with the keys that the policy allows to evict and that are no victims yet. If the policy is for keys with deadlines, they
-// come by deadline.
-func (c *choice) inOrder(b mvcc.DatabaseBinding, fn func(mvcc.Item) bool) {
+// inOrder calls fn with the evictable keys that are not victims yet. Under a volatile policy they are ordered by deadline.
+func (c *selection) inOrder(b mvcc.DatabaseBinding, fn func(mvcc.Item) bool) {
 	if !c.o.Policy.Volatile() {
-		c.view.Ascend(b.Keyspace, nil, func(it mvcc.Item) bool { return c.going(it) || fn(it) })
+		c.view.Ascend(b.Keyspace, nil, func(it mvcc.Item) bool { return c.ineligible(it) || fn(it) })
 		return
 	}
-	c.space.due.queues[b.Keyspace].Due(math.MaxInt64, func(_ int64, ref mvcc.Ref) bool {
+	c.space.keyDeadlines.queues[b.Keyspace].Due(math.MaxInt64, func(_ int64, ref mvcc.Ref) bool {
 		_, it, ok := c.space.Store.ByRef(ref)
-		return !ok || c.going(it) || fn(it)
+		return !ok || c.ineligible(it) || fn(it)
 	})
 }
 
-// random takes random keys, from each database in turn.
-func (c *choice) random() {
+// chooseRandom takes random keys, from each database in turn.
+func (c *selection) chooseRandom() {
 	for tries := 0; !c.enough(); {
-		b := c.dbs[c.next%len(c.dbs)]
-		c.next++
-		if it, ok := c.pick(b.Keyspace); ok && c.take(b.Database, it.Ref, it.Mod.Main) {
+		b := c.dbs[c.nextDB%len(c.dbs)]
+		c.nextDB++
+		if it, ok := c.pick(b.Keyspace); ok && c.addVictim(b.Database, it.Ref, it.Mod.Main) {
 			tries = 0
 		} else if tries++; tries > pickTries*len(c.dbs) {
 			c.pool = c.pool[:0]
-			if c.lookThrough(); !c.takeWorst() {
+			if c.scanCandidates(); !c.takeBestCandidate() {
 				return
 			}
 			tries = 0
@@ -280,8 +277,8 @@ func (c *choice) random() {
 	}
 }
 
-// soonest takes the keys with the earliest deadlines.
-func (c *choice) soonest() {
+// chooseByDeadline takes the keys with the earliest deadlines.
+func (c *selection) chooseByDeadline() {
 	var list []candidate
 	for _, b := range c.dbs {
 		left, bytes := c.o.Max, int64(0)
@@ -293,7 +290,7 @@ func (c *choice) soonest() {
 	}
 	slices.SortStableFunc(list, func(a, b candidate) int { return cmp.Compare(a.score, b.score) })
 	for i := 0; i < len(list) && !c.enough(); i++ {
-		c.take(list[i].db, list[i].ref, list[i].mod)
+		c.addVictim(list[i].db, list[i].ref, list[i].mod)
 	}
 }
 

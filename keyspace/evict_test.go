@@ -14,8 +14,8 @@ const day = 86_400_000
 // times. timed:0 to timed:9 have deadlines, which are later the lower the number is.
 func evictionRig(t *testing.T) *rig {
 	r := newRig(t, 1)
-	r.space.Uses = &Uses{}
-	r.space.Uses.Set(UseSettings{Policy: AllKeysLRU, LogFactor: 0, DecayMinutes: 0})
+	r.space.Access = &AccessTracking{}
+	r.space.Access.Set(AccessSettings{Policy: AllKeysLRU, LogFactor: 0, DecayMinutes: 0})
 	for i := range int64(10) {
 		r.apply(day+1000*i, func(tx *Tx) {
 			for db := range uint32(2) {
@@ -137,8 +137,8 @@ func TestEvictLeavesWhatChanged(t *testing.T) {
 	}
 }
 
-func TestUses(t *testing.T) {
-	u := use{at: 10 * 60_000, counter: 20}
+func TestLFUCounter(t *testing.T) {
+	u := accessInfo{at: 10 * 60_000, counter: 20}
 	for _, c := range []struct {
 		now, decay int64
 		want       uint8
@@ -151,11 +151,11 @@ func TestUses(t *testing.T) {
 		uses     int
 		factor   int64
 		low, top uint8
-	}{{1000, 0, 255, 255}, {100, 1, 14, 22}, {1000, 10, 14, 24}, {100_000, 10, 120, 165}} { // the table of redis.conf, ours beginning at 5
-		counter := uint8(useCounterNew)
+	}{{1000, 0, 255, 255}, {100, 1, 14, 22}, {1000, 10, 14, 24}, {100_000, 10, 120, 165}} { // the table in redis.conf; the counter starts at 5
+		counter := uint8(lfuCounterInitial)
 		chance := rng{7}
 		for range c.uses {
-			counter = countUse(counter, c.factor, chance.next())
+			counter = incrementLFU(counter, c.factor, chance.next())
 		}
 		if counter < c.low || counter > c.top {
 			t.Errorf("%d uses at a factor of %d count %d, want %d to %d", c.uses, c.factor, counter, c.low, c.top)
@@ -163,7 +163,7 @@ func TestUses(t *testing.T) {
 	}
 }
 
-func TestUsesAreRemembered(t *testing.T) {
+func TestAccessesAreRecorded(t *testing.T) {
 	r := evictionRig(t)
 	uses := func(key string) string {
 		v := r.space.View(0, day, day+20_000, true)

@@ -21,10 +21,10 @@ const (
 // deletes the key. It reports whether the key existed and met the condition.
 func (tx *Tx) Expire(key []byte, deadline int64, when ExpireIf) bool {
 	it, ok := tx.Lookup(key)
-	if !ok || !when.met(tx.space.deadline(it.Attr), deadline) {
+	if !ok || !when.allows(tx.space.deadline(it.Attr), deadline) {
 		return false
 	}
-	if deadline <= tx.passed {
+	if deadline <= tx.expiryTime {
 		tx.Notify(ClassGeneric, "del", key)
 		return tx.mv.Delete(tx.ks, key)
 	}
@@ -35,7 +35,7 @@ func (tx *Tx) Expire(key []byte, deadline int64, when ExpireIf) bool {
 	return true
 }
 
-func (c ExpireIf) met(old, deadline int64) bool {
+func (c ExpireIf) allows(old, deadline int64) bool {
 	return (c&IfNoDeadline == 0 || old == 0) && (c&IfDeadline == 0 || old != 0) &&
 		(c&IfLater == 0 || old != 0 && deadline > old) && (c&IfEarlier == 0 || old == 0 || deadline < old)
 }
@@ -53,19 +53,17 @@ func (tx *Tx) Persist(key []byte) bool {
 	return true
 }
 
-// DueKeys are keys of one database that are past their private deadlines.
+// DueKeys are keys of one database whose own deadlines have passed.
 type DueKeys struct {
 	DB   uint32
 	Keys [][]byte // copies
 }
 
-// Due returns at most max keys whose private deadline is at or before now, by number of database, earliest first. Each database with such keys
-// gets its share. It needs the store's read lock. The keys may change before the request that names them is applied, so that request checks
-// them again. Keys whose lease does not exist are included, and are counted separately.
+// Due returns at most max keys whose own deadline is at or before now, grouped by database, earliest first. Each database with such keys gets a fair share. It needs the store's read lock. The keys may change before the request that names them is applied, so that request checks them again. Keys whose lease does not exist are also returned, up to max per database in addition.
 func (s *Space) Due(now int64, max int) []DueKeys {
-	out := s.dueKeys(&s.due, now, max)
+	out := s.dueKeys(&s.keyDeadlines, now, max)
 	for _, b := range s.Store.View().Databases() {
-		if keys := s.lost.keys(s, b.Keyspace, max); len(keys) > 0 {
+		if keys := s.orphans.keys(s, b.Keyspace, max); len(keys) > 0 {
 			out = append(out, DueKeys{b.Database, keys})
 		}
 	}
@@ -74,7 +72,7 @@ func (s *Space) Due(now int64, max int) []DueKeys {
 
 func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 	var databases []mvcc.DatabaseBinding
-	for _, b := range s.Store.View().Expiring() {
+	for _, b := range s.Store.View().DatabasesWithStaging() {
 		if q := due.queues[b.Keyspace]; q != nil {
 			if next, ok := q.Next(); ok && next <= now && s.TimeIn(b.Database, now) == now {
 				databases = append(databases, b)
@@ -86,7 +84,7 @@ func (s *Space) dueKeys(due *deadlines, now int64, max int) []DueKeys {
 		share := (max + len(databases) - i - 1) / (len(databases) - i)
 		d := DueKeys{DB: b.Database}
 		due.queues[b.Keyspace].Due(now, func(_ int64, ref mvcc.Ref) bool {
-			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && (b.Keyspace == mvcc.DraftSpace || s.slots.ServesKey(it.Key)) {
+			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && (b.Keyspace == mvcc.StagingSpace || s.slots.ServesKey(it.Key)) {
 				d.Keys = append(d.Keys, append([]byte(nil), it.Key...))
 			}
 			return len(d.Keys) < share
@@ -114,7 +112,7 @@ func (s *Space) DueLeases(now int64, max int) []uint64 {
 // whole, however many keys had a deadline.
 type deadlines struct {
 	queues   map[mvcc.Keyspace]*lease.Queue[mvcc.Ref]
-	earliest int64 // Invariant: no deadline is before it. It saves most requests a look into the queues.
+	earliest int64 // Invariant: no deadline is earlier. It saves most requests from looking at the queues.
 }
 
 func newDeadlines() deadlines {

@@ -142,7 +142,7 @@ func TestAccessTimes(t *testing.T) {
 	}
 }
 
-func TestPastKnowsNoClock(t *testing.T) {
+func TestHistoricalViewIgnoresDeadlines(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) { tx.Put([]byte("k"), text(1500), []byte("v")) })
 	rev := r.store.Revision()
@@ -152,7 +152,7 @@ func TestPastKnowsNoClock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v.CountFrom(c.estimate)
+		v.SetTTLBase(c.estimate)
 		it, ok := v.Lookup([]byte("k"))
 		if !ok || string(v.Value(it)) != "v" || v.TTL(it) != c.ttl || v.Len() != 1 || v.Need() != 0 {
 			t.Errorf("at %d, counting from %d: %v, TTL %d, want %d", rev, c.estimate, ok, v.TTL(it), c.ttl)
@@ -185,7 +185,7 @@ func TestLeaseKeysOffTheLoop(t *testing.T) {
 		t.Errorf("on an event loop: %d keys, need %d", len(keys), loop.Need())
 	}
 	pool := r.space.View(0, 1000, 1000, true)
-	pool.Pauses = true
+	pool.MayPause = true
 	var got string
 	for _, k := range pool.LeaseKeys(7) {
 		got += string(k.Key)

@@ -11,41 +11,39 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// Limits of what one step of an export reads under the lock.
+// Limits on what one step of an export reads under the lock.
 const (
 	exportKeys      = 200
-	exportBytesMax  = 16 << 10 // of a string; a longer one is read alone
-	exportStepBytes = 1 << 20  // of strings together
+	exportBytesMax  = 16 << 10 // for one string; a longer one is read separately
+	exportStepBytes = 1 << 20  // for all strings of a step
 )
 
 // ErrFieldDeadlines means that fields of a hash have deadlines, which files of Redis 7.0 cannot hold.
 var ErrFieldDeadlines = errors.New("keyspace: fields with deadlines in an export for Redis 7.0")
 
-// An Export writes all databases, as of the end of one revision, to a file for Redis. It goes through the keys in the order of their names'
-// hashes, as a content hash does, so it does not have to remember which keys it has written. For keys that changed meanwhile it reads the
-// past:
+// An Export writes all databases, as of the end of one revision, to an RDB file. It visits the keys in the order of their names' hashes, as a content hash does, so it does not have to remember which keys it has written. For keys that have changed in the meantime it reads the old version.
 //
 //	Step, under the lock          copies small values, notes the names of large ones
 //	Write, between locks          encodes and writes, reads cold values from disk
 //
-// If compaction passes the revision before the end, the export fails with mvcc.ErrCompacted.
+// If the revision is compacted before the export ends, the export fails with mvcc.ErrCompacted.
 type Export struct {
-	space   *Space
-	rev     uint64
-	out     *rdb.Writer
-	left    []mvcc.DatabaseBinding
-	view    View // of the first database in left
-	begun   bool // that database was begun
-	cursor  uint64
-	foreign *slot.Set // slots whose keys belonged to other shards at rev; may be nil
+	space        *Space
+	rev          uint64
+	out          *rdb.Writer
+	remainingDBs []mvcc.DatabaseBinding
+	view         View // of the first database in remainingDBs
+	dbStarted    bool // the header of that database was written
+	cursor       uint64
+	foreign      *slot.Set // slots whose keys belonged to other shards at rev; may be nil
 
-	small []exported
-	large [][]byte // keys
-	bytes int      // memory used by small
+	small      []exportedString
+	large      [][]byte // keys
+	smallBytes int      // memory used by small
 }
 
-// exported is a key with a string value, which is in memory or on disk.
-type exported struct {
+// exportedString is a key with a string value, which is in memory or on disk.
+type exportedString struct {
 	name     []byte
 	value    []byte
 	deadline int64
@@ -54,9 +52,9 @@ type exported struct {
 
 // ExportOptions describe the file to write.
 type ExportOptions struct {
-	Fields bool // include deadlines of fields, which makes it a file of Redis 7.4. Without them it is one of 7.0, and a field with a deadline is ErrFieldDeadlines
-	NoKeys bool
-	Aux    func(rev uint64) []string // auxiliary fields: names and values alternate
+	FieldDeadlines bool // write the format of Redis 7.4, which has field deadlines; otherwise that of 7.0, where they cause ErrFieldDeadlines
+	NoKeys         bool
+	Aux            func(rev uint64) []string // auxiliary fields: names and values alternate
 }
 
 // Export begins an export of the newest revision to w. It needs the store's read lock. For a key on a shared lease, it writes the lease's
@@ -68,7 +66,7 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*Export, error) {
 		return nil, err
 	}
 	version := rdb.Version
-	if o.Fields {
+	if o.FieldDeadlines {
 		version = rdb.VersionFields
 	}
 	x := &Export{space: s, foreign: s.foreign, rev: rev, out: rdb.NewWriter(w, version, o.Aux(rev)...)}
@@ -78,7 +76,7 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*Export, error) {
 		}
 	}
 	if !o.NoKeys {
-		x.left = mv.Databases()
+		x.remainingDBs = mv.Databases()
 	}
 	return x, nil
 }
@@ -88,37 +86,36 @@ func (x *Export) Revision() uint64 { return x.rev }
 
 // Step reads some keys and reports whether those were the last. It needs the store's read lock. Call Write after each Step.
 func (x *Export) Step() (done bool, err error) {
-	x.small, x.large, x.bytes = x.small[:0], x.large[:0], 0
-	if len(x.left) == 0 {
+	x.small, x.large, x.smallBytes = x.small[:0], x.large[:0], 0
+	if len(x.remainingDBs) == 0 {
 		return true, nil
 	}
-	if !x.begun {
-		if err := x.begin(); err != nil {
+	if !x.dbStarted {
+		if err := x.beginDatabase(); err != nil {
 			return false, err
 		}
 	}
 	if err := x.view.mv.Err(); err != nil {
 		return false, err
 	}
-	x.cursor = x.view.mv.Scan(x.view.ks, x.cursor, exportKeys, x.take)
+	x.cursor = x.view.mv.Scan(x.view.ks, x.cursor, exportKeys, x.collect)
 	if x.cursor == 0 {
-		x.left, x.begun = x.left[1:], false
+		x.remainingDBs, x.dbStarted = x.remainingDBs[1:], false
 	}
 	return false, nil
 }
 
-// begin continues with the next database. The number of keys that it writes is the present one, since counting those of the past takes a walk.
-// Readers of the file use it only to reserve memory.
-func (x *Export) begin() (err error) {
-	db := x.left[0].Database
+// beginDatabase starts the next database. It writes the current number of keys, because counting them at the old revision would take a scan. Readers of the file use the number only to reserve memory.
+func (x *Export) beginDatabase() (err error) {
+	db := x.remainingDBs[0].Database
 	if x.view, err = x.space.At(db, x.rev); err != nil {
 		return err
 	}
-	x.view.Pauses, x.begun = true, true
+	x.view.MayPause, x.dbStarted = true, true
 	now := x.space.Store.View()
 	if keys := now.Len(x.view.ks); keys > 0 {
 		volatile := 0
-		if q := x.space.due.queues[x.view.ks]; q != nil {
+		if q := x.space.keyDeadlines.queues[x.view.ks]; q != nil {
 			volatile = q.Len()
 		}
 		x.out.Database(int(db), keys, min(volatile, keys))
@@ -126,25 +123,25 @@ func (x *Export) begin() (err error) {
 	return nil
 }
 
-func (x *Export) take(it mvcc.Item) {
+func (x *Export) collect(it mvcc.Item) {
 	if x.foreign != nil && x.foreign.HasKey(it.Key) {
 		return
 	}
-	if it.Type != mvcc.String || !it.Cold && len(it.Value) > exportBytesMax || x.bytes > exportStepBytes {
+	if it.Type != mvcc.String || !it.Cold && len(it.Value) > exportBytesMax || x.smallBytes > exportStepBytes {
 		x.large = append(x.large, bytes.Clone(it.Key))
 		return
 	}
-	e := exported{name: bytes.Clone(it.Key), deadline: x.view.Deadline(it)}
+	e := exportedString{name: bytes.Clone(it.Key), deadline: x.view.Deadline(it)}
 	if it.Cold {
 		e.cold, e.cold.Key = it, e.name
 	} else {
 		e.value = bytes.Clone(it.Value)
 	}
-	x.bytes += len(e.name) + len(e.value)
+	x.smallBytes += len(e.name) + len(e.value)
 	x.small = append(x.small, e)
 }
 
-// Write writes what the last Step has found. It takes the store's read lock where necessary, for moments.
+// Write writes what the last Step has found. It briefly takes the store's read lock where necessary.
 func (x *Export) Write() error {
 	for i := range x.small {
 		e := &x.small[i]
@@ -155,10 +152,10 @@ func (x *Export) Write() error {
 			}
 			e.value = value
 		}
-		if err := x.key(e.name, &rdb.Value{Type: rdb.String, String: e.value}, e.deadline); err != nil {
+		if err := x.writeKey(e.name, &rdb.Value{Type: rdb.String, String: e.value}, e.deadline); err != nil {
 			return err
 		}
-		*e = exported{}
+		*e = exportedString{}
 	}
 	for _, name := range x.large {
 		if err := x.writeLarge(name); err != nil {
@@ -168,7 +165,7 @@ func (x *Export) Write() error {
 	return nil
 }
 
-func (x *Export) key(name []byte, v *rdb.Value, deadline int64) error {
+func (x *Export) writeKey(name []byte, v *rdb.Value, deadline int64) error {
 	err := x.out.Key(rdb.Key{DB: int(x.view.db), Name: name, Deadline: deadline, Value: v})
 	if errors.Is(err, rdb.ErrVersion) {
 		return fmt.Errorf("key %q: %w", name, ErrFieldDeadlines)
@@ -176,14 +173,14 @@ func (x *Export) key(name []byte, v *rdb.Value, deadline int64) error {
 	return err
 }
 
-// writeLarge writes one large key. It holds the collection, so the elements stay unchanged while they are written without the lock.
+// writeLarge writes one large key. It pins the collection, so the elements stay unchanged while they are written without the lock.
 func (x *Export) writeLarge(name []byte) error {
 	defer x.view.Release()
 	v, deadline, err := x.readLarge(name)
 	if err != nil || v == nil {
 		return err
 	}
-	return x.key(name, v, deadline)
+	return x.writeKey(name, v, deadline)
 }
 
 // readLarge returns the value of a key, or nil if the key does not exist.
@@ -206,11 +203,11 @@ func (x *Export) readLarge(name []byte) (v *rdb.Value, deadline int64, err error
 		x.view.Unlocked(func() { v.String, err = x.view.mv.Load(it) })
 		return v, deadline, err
 	}
-	c, err := x.view.hold(it)
+	c, err := x.view.pinCollection(it)
 	if err != nil {
 		return nil, 0, err
 	}
-	return x.view.dumpedElements(it, c), deadline, nil
+	return x.view.dumpCollection(it, c), deadline, nil
 }
 
 // Close ends the file. Call it after the last Write.

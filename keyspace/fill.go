@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// Filler puts keys of Redis' files into a new store. They become what Tx.Restore makes of them, without a history: see mvcc.Filler.
+// Filler loads keys from RDB files into a new store. The result equals that of Tx.Restore, but has no history: see mvcc.Filler.
 type Filler struct {
 	f         *mvcc.Filler
 	limits    compactLimits
@@ -16,7 +16,7 @@ type Filler struct {
 	now       int64
 }
 
-// DatabaseError means that a file has keys in a database that is not there.
+// DatabaseError means that a file has keys in a database that does not exist.
 type DatabaseError struct {
 	Number    int
 	Databases int64
@@ -26,17 +26,16 @@ func (e *DatabaseError) Error() string {
 	return fmt.Sprintf("there are keys in database %d, and `databases` is %d", e.Number, e.Databases)
 }
 
-// Fill gives a new store the keys that produce puts. now is the time in Unix milliseconds: fields whose deadlines have passed are left out. After an error the
-// store must not be used.
+// Fill loads the keys that produce puts into a new store. now is the time in Unix milliseconds; expired hash fields are skipped. After an error the store must not be used.
 func Fill(store *mvcc.Store, now int64, produce func(f *Filler) error) error {
 	return store.Fill(func(f *mvcc.Filler) error {
 		return produce(&Filler{f: f, limits: defaultLimits(), databases: databasesDefault, now: now})
 	})
 }
 
-// Use applies a directive of the cluster, if it matters here: the limits of compact forms, and the number of databases.
-func (f *Filler) Use(directive, value string) {
-	f.limits.use(directive, value)
+// Configure applies a directive of the group if it affects loading: the limits of the compact encodings, and the number of databases.
+func (f *Filler) Configure(directive, value string) {
+	f.limits.configure(directive, value)
 	if n, err := strconv.ParseInt(value, 10, 32); err == nil && directive == "databases" {
 		f.databases = n
 	}
@@ -64,14 +63,14 @@ func (f *Filler) Key(k rdb.Key) error {
 	case rdb.List:
 		a.Type = mvcc.List
 	case rdb.Set:
-		a.Type, a.Hint = mvcc.Set, f.limits.set(v.Set)
+		a.Type, a.Hint = mvcc.Set, f.limits.setHint(v.Set)
 	case rdb.Hash:
-		a.Type, a.Hint = mvcc.Hash, f.limits.hash(v)
-		if !f.anyField(v.Hash) {
+		a.Type, a.Hint = mvcc.Hash, f.limits.hashHint(v)
+		if !f.hasLiveField(v.Hash) {
 			return nil
 		}
 	case rdb.ZSet:
-		a.Type, a.Hint = mvcc.ZSet, f.limits.zset(v)
+		a.Type, a.Hint = mvcc.ZSet, f.limits.zsetHint(v)
 	case rdb.Stream:
 		a.Type = mvcc.Stream
 	}
@@ -82,21 +81,23 @@ func (f *Filler) Key(k rdb.Key) error {
 		s := streamFiller{f: f.f}
 		return s.fill(v.Stream)
 	}
-	return f.elements(v)
+	return f.addElements(v)
 }
 
-func (f *Filler) stands(field *rdb.Field) bool { return field.Deadline == 0 || field.Deadline > f.now }
+func (f *Filler) fieldIsLive(field *rdb.Field) bool {
+	return field.Deadline == 0 || field.Deadline > f.now
+}
 
-func (f *Filler) anyField(fields []rdb.Field) bool {
+func (f *Filler) hasLiveField(fields []rdb.Field) bool {
 	for i := range fields {
-		if f.stands(&fields[i]) {
+		if f.fieldIsLive(&fields[i]) {
 			return true
 		}
 	}
 	return false
 }
 
-func (f *Filler) elements(v *rdb.Value) error {
+func (f *Filler) addElements(v *rdb.Value) error {
 	var e mvcc.Element
 	for i, item := range v.List {
 		e.Major, e.Value = listMiddle+uint64(i), item
@@ -111,7 +112,7 @@ func (f *Filler) elements(v *rdb.Value) error {
 	}
 	for i := range v.Hash {
 		field := &v.Hash[i]
-		if !f.stands(field) {
+		if !f.fieldIsLive(field) {
 			continue
 		}
 		e.Name, e.Value, e.Deadline = field.Name, field.Value, field.Deadline
@@ -119,9 +120,9 @@ func (f *Filler) elements(v *rdb.Value) error {
 			return err
 		}
 	}
-	var room [8]byte
+	var buf [8]byte
 	for _, m := range v.ZSet {
-		e = scoredElement(Scored{m.Name, m.Score}, &room)
+		e = scoredElement(Scored{m.Name, m.Score}, &buf)
 		if err := f.f.Add(&e); err != nil {
 			return err
 		}

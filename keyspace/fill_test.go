@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// TestFill: a filled store has the same content as one whose keys came one by one by RESTORE, also after a start.
+// TestFill: a filled store has the same content as one whose keys were added one by one with RESTORE, also after a restart.
 func TestFill(t *testing.T) {
 	seeds := uint64(6)
 	if testing.Short() { // with the race detector
@@ -40,7 +40,7 @@ func TestFill(t *testing.T) {
 		}
 
 		fs := vfs.NewMem()
-		store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: fs, HeapMemory: true, Run: sideBySide(seed)})
+		store, err := mvcc.Open(mvcc.Options{Dir: "db", FS: fs, HeapMemory: true, Run: parallelRunner(seed)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,8 +68,8 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// sideBySide returns a function for Options.Run that runs jobs on several goroutines, as a server does, or nil.
-func sideBySide(seed uint64) func(n int, job func(i int)) {
+// parallelRunner returns a function for Options.Run that runs jobs on several goroutines, as a server does, or nil.
+func parallelRunner(seed uint64) func(n int, job func(i int)) {
 	if seed%2 == 0 {
 		return nil
 	}
@@ -236,7 +236,7 @@ func TestFillRefusesDatabases(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = Fill(store, 0, func(f *Filler) error {
-			f.Use("databases", "3")
+			f.Configure("databases", "3")
 			return f.String(c.db, []byte("k"), 0, []byte("v"))
 		})
 		if (err == nil) != c.fits {

@@ -14,7 +14,7 @@ const (
 	floatMantissaBits  = 64
 	floatExponentMax   = 16384  // 2^16384 and above is infinite
 	floatExponentMin   = -16446 // 2^-16446 and below rounds to zero
-	floatDecimals      = 17     // digits behind the point; trailing zeros are dropped
+	floatDecimals      = 17     // digits after the point; trailing zeros are dropped
 	floatBytesMax      = 5*1024 - 1
 	floatDecimalExpMax = 5000 // 10^5000 is infinite and 10^-5000 is zero, whatever digits come before
 )

@@ -11,9 +11,9 @@ import (
 // Location is a member of a sorted set whose scores are points on the earth.
 type Location struct {
 	Scored
-	Distance geo.Estimate // from the middle of the search
-	found    int          // how many were found before it
-	exact    bool         // the distance is no estimate any more
+	Distance   geo.Estimate // from the center of the search
+	foundOrder int          // how many were found before it
+	exact      bool         // Distance is exact and not an estimate
 }
 
 // At returns the point.
@@ -23,17 +23,17 @@ func (l *Location) At() geo.Point { return geo.At(l.Score) }
 type Search struct {
 	Area  *geo.Area
 	Order int   // 1: the nearest first; -1: the farthest first; 0: as Redis finds them
-	Count int64 // how many are wanted; 0 means all
-	Any   bool  // the first ones that are found will do
+	Count int64 // maximum number of results; 0 means all
+	Any   bool  // stop as soon as Count members are found
 }
 
-// candidatesSpare is how many candidates a search with a count collects beyond twice that count, before it drops the worse ones.
-const candidatesSpare = 256
+// candidatesSlack is how many candidates a search with a count collects beyond twice that count before it drops the worse ones.
+const candidatesSlack = 256
 
-// Candidates returns members among which the wanted ones are, and how many it has found in all. The names alias the collection.
+// Candidates returns a superset of the result, and the total number of members found in the area. The names alias the collection.
 func (s *Search) Candidates(c mvcc.Collection) (list []Location, found int) {
 	full := func() bool { return s.Any && int64(found) >= s.Count }
-	var last *geo.Estimate // of the best Count so far
+	var last *geo.Estimate // distance of the last of the best Count members so far
 	for _, r := range s.Area.Ranges() {
 		from, to := scoresOf(r).Ranks(c)
 		left := to - from
@@ -44,11 +44,11 @@ func (s *Search) Candidates(c mvcc.Collection) (list []Location, found int) {
 			score := mvcc.MajorScore(e.Major)
 			if distance, ok := s.Area.Contains(geo.At(score)); ok {
 				if last == nil || !s.before(*last, distance) {
-					list = grown(list, Location{Scored: Scored{e.Name, score}, Distance: distance, found: found})
+					list = appendYielding(list, Location{Scored: Scored{e.Name, score}, Distance: distance, foundOrder: found})
 				}
 				found++
 			}
-			if s.Count > 0 && int64(len(list)-candidatesSpare)/2 > s.Count {
+			if s.Count > 0 && int64(len(list)-candidatesSlack)/2 > s.Count {
 				list = s.Best(list)
 				last = new(list[len(list)-1].Distance)
 			}
@@ -59,7 +59,7 @@ func (s *Search) Candidates(c mvcc.Collection) (list []Location, found int) {
 	return list, found
 }
 
-// Best sorts candidates by their exact distances, and returns the wanted ones.
+// Best sorts candidates by their exact distances, and returns the first Count of them.
 func (s *Search) Best(list []Location) []Location {
 	if s.Order != 0 {
 		s.sort(list)
@@ -78,7 +78,7 @@ func (s *Search) Best(list []Location) []Location {
 	return list
 }
 
-// before reports whether one distance surely comes before the other.
+// before reports whether a certainly sorts before b.
 func (s *Search) before(a, b geo.Estimate) bool {
 	if s.Order < 0 {
 		return b.Below(a)
@@ -87,10 +87,12 @@ func (s *Search) before(a, b geo.Estimate) bool {
 }
 
 func (s *Search) sort(list []Location) {
-	slices.SortFunc(list, func(a, b Location) int { return cmp.Or(s.Order*cmp.Compare(a.Distance, b.Distance), a.found-b.found) })
+	slices.SortFunc(list, func(a, b Location) int {
+		return cmp.Or(s.Order*cmp.Compare(a.Distance, b.Distance), a.foundOrder-b.foundOrder)
+	})
 }
 
-// sortExactly sorts members whose estimates are too close to tell their order.
+// sortExactly sorts members whose estimates are too close to decide their order.
 func (s *Search) sortExactly(list []Location) {
 	for i := range list {
 		s.Measure(&list[i])

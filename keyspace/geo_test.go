@@ -57,7 +57,7 @@ func TestSearchModel(t *testing.T) {
 			tx.StoreZSet([]byte("z"), slices.Clone(members), "")
 			z, _ := tx.ZSet([]byte("z"))
 			list, found := s.Candidates(z.Collection())
-			if s.Count > 0 && int64(len(list)) > 2*s.Count+2*candidatesSpare {
+			if s.Count > 0 && int64(len(list)) > 2*s.Count+2*candidatesSlack {
 				t.Errorf("%+v keeps %d candidates", s, len(list))
 			}
 			for i := range list {

@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// growStep is how many items of a long list are copied at once.
+// growStep is how many items of a long slice are copied at once.
 const growStep = 16 << 10
 
-// grown is append for a list that may become long. Go cannot interrupt the copy by which append grows a list. If the collector begins or ends
-// meanwhile, the whole program waits. So grown copies in steps.
-func grown[T any](list []T, item T) []T {
+// appendYielding is append for a slice that may become long. The Go runtime cannot preempt the copy with which append grows a slice, so if a GC cycle starts or ends meanwhile, the whole program waits. appendYielding copies in steps and yields between them.
+func appendYielding[T any](list []T, item T) []T {
 	if len(list) == cap(list) && len(list) > growStep {
 		longer := make([]T, 0, 2*len(list))
 		for some := range slices.Chunk(list, growStep) {

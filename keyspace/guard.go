@@ -7,57 +7,57 @@ import (
 
 // Guard is what a transaction expects of a key: that it has not changed since a WATCH, or, if Exact, that it has a certain mod revision.
 type Guard struct {
-	DB    uint32
-	Key   []byte
-	Rev   mvcc.Revision // mod revision of the key, zero if it was absent; with Exact only Main counts
-	View  uint64        // main revision of the view in which WATCH saw the key
-	Exact bool          // made by WATCHREV; View is not used
+	DB           uint32
+	Key          []byte
+	Rev          mvcc.Revision // mod revision of the key, zero if it was absent; with Exact only Main counts
+	ViewRevision uint64        // main revision of the view in which WATCH saw the key
+	Exact        bool          // made by WATCHREV; View is not used
 }
 
 // Guard returns the guard for a WATCH on this view. It keeps key.
 func (v *View) Guard(key []byte) Guard {
 	it, _ := v.Find(key)
-	return Guard{DB: v.db, Key: key, Rev: v.space.watched(v.mv, &it), View: v.mv.Revision()}
+	return Guard{DB: v.db, Key: key, Rev: v.space.watchRevision(v.mv, &it), ViewRevision: v.mv.Revision()}
 }
 
-// Holds reports whether the guard's key is unchanged. It changes nothing, and does not end due keys.
+// Holds reports whether the guard's key is unchanged. It changes nothing, and does not delete expired keys.
 //
-// A guard that might be broken counts as broken: then the client tries again.
+// A guard that might be broken counts as broken, and the client retries.
 //
-//	absent at WATCH; SET, DEL                        broken: there were changes
-//	past its deadline at WATCH; removed              holds: it was absent before and is now
-//	live at WATCH; its deadline passes               broken, removed or not
-//	a hash whose fields are all due                  like a key past its deadline
-//	absent at WATCH; FLUSHDB                         holds
-//	the view is compacted; the same mod revision     holds: revisions are given once
-//	the view is compacted; absent then and now       broken: changes in between are not known any more
+//	absent at WATCH; SET, DEL                      broken: there were changes
+//	expired at WATCH; removed                      holds: it was absent then and is now
+//	live at WATCH; its deadline passes             broken, removed or not
+//	a hash whose fields have all expired           like an expired key
+//	absent at WATCH; FLUSHDB                       holds
+//	the view is compacted; the same mod revision   holds: revisions are never reused
+//	the view is compacted; absent then and now     broken: changes in between are unknown
 func (tx *Tx) Holds(g *Guard) bool {
 	mv := tx.mv.View()
 	ks := mv.Keyspace(g.DB)
 	it, live := mv.Lookup(ks, g.Key)
-	if len(tx.space.locks) > 0 { // time may stand still in one database and not in the other
+	if len(tx.space.locks) > 0 { // time may be frozen in one database and not in the other
 		defer tx.Select(tx.db)
 		tx.Select(g.DB)
 	}
-	live = live && !tx.space.ended(it.Attr, tx.passed) && !tx.hollow(it)
+	live = live && !tx.space.isExpired(it.Attr, tx.expiryTime) && !tx.allFieldsExpired(it)
 	switch {
 	case g.Exact && live:
 		return it.Mod.Main == g.Rev.Main
 	case g.Exact:
 		return g.Rev.Main == 0
-	case tx.space.slots != nil && g.View < tx.space.slots.Spans.At(slot.Of(g.Key)).Since: // another shard had the key meanwhile
+	case tx.space.slots != nil && g.ViewRevision < tx.space.slots.Spans.At(slot.Of(g.Key)).Since: // another shard had the key meanwhile
 		return false
 	case !g.Rev.IsZero():
-		return live && tx.space.watched(mv, &it) == g.Rev && mv.Rebound(g.DB, g.View) == 0
-	case live || g.View < mv.Compacted():
+		return live && tx.space.watchRevision(mv, &it) == g.Rev && mv.Rebound(g.DB, g.ViewRevision) == 0
+	case live || g.ViewRevision < mv.Compacted():
 		return false
 	}
 	return stayedAbsent(mv, g)
 }
 
-// watched returns the newest change of a key that breaks a WATCH. For a stream, changes of its groups do not count. It returns the newest of
+// watchRevision returns the newest change of a key that breaks a WATCH. For a stream, changes of its groups do not count. It returns the newest of
 // three revisions, all of which survive compaction: those of the key itself, of the last entry, and of the last removal.
-func (s *Space) watched(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
+func (s *Space) watchRevision(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 	if it.Type != mvcc.Stream || it.Ref == 0 {
 		return it.Mod
 	}
@@ -67,13 +67,13 @@ func (s *Space) watched(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 	if s.semantics >= SemanticsOfRelease4 {
 		// Release 0.3.0 stored the head of a copied stream with a revision of the other group. That may
 		// be in this group's future, where it would hide all changes.
-		e, _ := c.c.Side.Find(sideHead, nil)
-		if written := (mvcc.Revision{Main: e.Main, Sub: e.Sub}); h.at.Compare(written) > 0 {
-			h.at = written
+		e, _ := c.c.Meta.Find(metaHead, nil)
+		if written := (mvcc.Revision{Main: e.Main, Sub: e.Sub}); h.removedAt.Compare(written) > 0 {
+			h.removedAt = written
 		}
 	}
-	if h.at.Compare(rev) > 0 {
-		rev = h.at
+	if h.removedAt.Compare(rev) > 0 {
+		rev = h.removedAt
 	}
 	if last, ok := c.c.At(c.Len() - 1); ok && (mvcc.Revision{Main: last.Main, Sub: last.Sub}).Compare(rev) > 0 {
 		rev = mvcc.Revision{Main: last.Main, Sub: last.Sub}
@@ -83,22 +83,21 @@ func (s *Space) watched(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 
 // stayedAbsent reports whether a key that was absent at g.View and is absent now never existed in between.
 func stayedAbsent(mv mvcc.View, g *Guard) bool {
-	switch mv.Rebound(g.DB, g.View) {
+	switch mv.Rebound(g.DB, g.ViewRevision) {
 	case 0:
-		return untouched(mv, mv.Keyspace(g.DB), g)
+		return unchangedSinceWatch(mv, mv.Keyspace(g.DB), g)
 	case 1:
-		return untouched(mv, mv.KeyspaceAt(g.DB, g.View), g) && untouched(mv, mv.Keyspace(g.DB), g)
+		return unchangedSinceWatch(mv, mv.KeyspaceAt(g.DB, g.ViewRevision), g) && unchangedSinceWatch(mv, mv.Keyspace(g.DB), g)
 	}
-	return false // it may have been in another keyspace in between
+	return false // the key may have existed in another keyspace in between
 }
 
-// untouched reports whether the key in ks has not changed since g.View. The removal of a version that was past its deadline at that time does
-// not count, since the watching client saw no key.
-func untouched(mv mvcc.View, ks mvcc.Keyspace, g *Guard) bool {
+// unchangedSinceWatch reports whether the key in ks has not changed since g.ViewRevision. The removal of a version that had already expired at that time does not count, because the watching client saw no key.
+func unchangedSinceWatch(mv mvcc.View, ks mvcc.Keyspace, g *Guard) bool {
 	last, before, ok := mv.Last(ks, g.Key)
-	if !ok || last.Main <= g.View {
+	if !ok || last.Main <= g.ViewRevision {
 		return true
 	}
 	_, live := mv.Lookup(ks, g.Key)
-	return !live && !before.IsZero() && before.Main <= g.View
+	return !live && !before.IsZero() && before.Main <= g.ViewRevision
 }

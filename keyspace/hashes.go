@@ -9,40 +9,38 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A field of a hash is an element of that name, and may have a deadline. A field past its deadline does not exist for clients: a view leaves
-// it out, and a change treats it as absent. It leaves the store with the next change of the hash, or when the leader proposes that: see
-// hashes_due.go.
+// A field of a hash is an element of that name, and may have a deadline. An expired field does not exist for clients: a view skips it, and a write treats it as absent. It is deleted from the store by the next write to the hash, or when the leader proposes that: see hashes_expire.go.
 
-// Hash is the hash at a key, for changes.
+// Hash is a handle for changing the hash at a key.
 type Hash struct{ elements }
 
-// Hash returns the hash at key, which may be absent; ErrWrongType if it is of another type. It deletes some of the due fields.
+// Hash returns the hash at key, which may be absent, or ErrWrongType. It deletes some of the expired fields.
 func (tx *Tx) Hash(key []byte) (Hash, error) {
 	e, err := tx.elements(key, mvcc.Hash)
 	h := Hash{e}
-	h.endDue(dueFieldsPerWrite)
+	h.deleteExpired(expiredFieldsPerWrite)
 	return h, err
 }
 
-// due returns how many fields are past their deadlines and still in the store.
-func (h *Hash) due() int {
+// countExpired returns how many fields have expired but are still in the store.
+func (h *Hash) countExpired() int {
 	if !h.live || h.tx.mv.Volatile(&h.it) == 0 {
 		return 0
 	}
-	return dueAt(h.now(), h.tx.passed)
+	return countExpiredAt(h.collection(), h.tx.expiryTime)
 }
 
-// dueAt returns how many elements are due at the time now.
-func dueAt(c mvcc.Collection, now int64) int {
+// countExpiredAt returns how many elements have expired at the time now.
+func countExpiredAt(c mvcc.Collection, now int64) int {
 	if c.Volatile == 0 {
 		return 0
 	}
-	n, _ := c.Due.Rank(uint64(now)+1, nil)
+	n, _ := c.Deadlines.Rank(uint64(now)+1, nil)
 	return n
 }
 
 // Len returns the number of fields.
-func (h *Hash) Len() int { return h.elements.Len() - h.due() }
+func (h *Hash) Len() int { return h.elements.Len() - h.countExpired() }
 
 // Value returns the value of a field that Lookup found. It is valid until the next change.
 func (h *Hash) Value(e *mvcc.Element) []byte { return h.value(e) }
@@ -50,7 +48,7 @@ func (h *Hash) Value(e *mvcc.Element) []byte { return h.value(e) }
 // Lookup returns a field with its deadline. It is valid until the next change.
 func (h *Hash) Lookup(field []byte) (mvcc.Element, bool) {
 	e := h.lookup(field)
-	if e == nil || e.Deadline != 0 && e.Deadline <= h.tx.passed {
+	if e == nil || e.Deadline != 0 && e.Deadline <= h.tx.expiryTime {
 		return mvcc.Element{}, false
 	}
 	return *e, true
@@ -63,15 +61,15 @@ func (h *Hash) Set(field, value []byte) (added bool) { return h.SetUntil(field, 
 func (h *Hash) SetUntil(field, value []byte, deadline int64) (added bool) {
 	limits := &h.tx.space.limits
 	if int64(max(len(field), len(value))) > limits.hashValue {
-		h.large()
+		h.markLarge()
 	}
-	if h.due() > 0 {
-		_, had := h.Lookup(field)
-		added = !had
+	if h.countExpired() > 0 {
+		_, existed := h.Lookup(field)
+		added = !existed
 	}
 	added = h.put(mvcc.Element{Name: field, Value: value, Deadline: deadline}) || added
 	if int64(h.Len()) > limits.hashEntries { // checked at every write, as in Redis, since the limit may have been lowered
-		h.large()
+		h.markLarge()
 	}
 	return added
 }
@@ -82,7 +80,7 @@ func (h *Hash) Delete(field []byte) bool {
 		return false
 	}
 	if h.Len() == 1 {
-		h.end()
+		h.deleteKey()
 	} else {
 		h.remove(mvcc.Element{Name: field})
 	}
@@ -93,8 +91,8 @@ func (h *Hash) Delete(field []byte) bool {
 // ErrNotInteger and ErrOverflow.
 func (h *Hash) Increment(field []byte, delta int64) (int64, error) {
 	n := int64(0)
-	e, had := h.Lookup(field)
-	if had {
+	e, existed := h.Lookup(field)
+	if existed {
 		var ok bool
 		if n, ok = ParseInt(h.value(&e)); !ok {
 			return 0, ErrNotInteger
@@ -113,11 +111,11 @@ func (h *Hash) Increment(field []byte, delta int64) (int64, error) {
 // caller.
 func (h *Hash) IncrementFloat(field, delta []byte) ([]byte, error) {
 	old := []byte("0")
-	e, had := h.Lookup(field)
-	if had {
+	e, existed := h.Lookup(field)
+	if existed {
 		old = h.value(&e)
 	}
-	h.tx.Numbers(old)
+	h.tx.ChargeFloats(old)
 	sum, err := FloatSum(old, delta)
 	if err != nil {
 		return nil, err
@@ -126,7 +124,7 @@ func (h *Hash) IncrementFloat(field, delta []byte) ([]byte, error) {
 	return sum, nil
 }
 
-// Fields is a hash as a view sees it, without fields past their deadlines. It is valid as long as the view.
+// Fields is a hash as a view sees it, without expired fields. It is valid as long as the view.
 type Fields struct {
 	c mvcc.Collection
 	v *View
@@ -138,24 +136,24 @@ func (v *View) Hash(key []byte) (Fields, bool, error) {
 	return Fields{c, v}, ok, err
 }
 
-// gone returns how many fields are past their deadlines and still in the store. It notes NeedTick if only a tick can decide that.
-func (f *Fields) gone() int {
-	if f.c.Volatile == 0 || f.v.past {
+// countExpired returns how many fields have expired but are still in the store. It sets NeedTick if only a tick can decide that.
+func (f *Fields) countExpired() int {
+	if f.c.Volatile == 0 || f.v.historical {
 		return 0
 	}
-	n := dueAt(f.c, f.v.estimate)
-	if n > dueAt(f.c, f.v.now) {
+	n := countExpiredAt(f.c, f.v.estimate)
+	if n > countExpiredAt(f.c, f.v.now) {
 		f.v.need |= NeedTick
 	}
 	return n
 }
 
-func (f *Fields) has(e *mvcc.Element) bool {
-	return e.Deadline == 0 || f.v.past || f.v.before(e.Deadline)
+func (f *Fields) isLive(e *mvcc.Element) bool {
+	return e.Deadline == 0 || f.v.historical || f.v.notExpired(e.Deadline)
 }
 
 // Len returns the number of fields.
-func (f *Fields) Len() int { return f.c.Len() - f.gone() }
+func (f *Fields) Len() int { return f.c.Len() - f.countExpired() }
 
 // Value returns the value of a field of the hash.
 func (f *Fields) Value(e *mvcc.Element) []byte { return f.v.ElementValue(&f.c, e) }
@@ -163,14 +161,13 @@ func (f *Fields) Value(e *mvcc.Element) []byte { return f.v.ElementValue(&f.c, e
 // Lookup returns a field with its deadline.
 func (f *Fields) Lookup(field []byte) (mvcc.Element, bool) {
 	e, ok := f.c.Lookup(field)
-	if !ok || !f.has(&e) {
+	if !ok || !f.isLive(&e) {
 		return mvcc.Element{}, false
 	}
 	return e, true
 }
 
-// orderedMax is the size up to which a hash is shown in the order of its latest writes. Redis shows small hashes in the order of insertion,
-// and users expect that. A difference remains: an overwritten field keeps its place in Redis, and moves to the end here.
+// orderedMax is the size up to which a hash is shown in the order of its latest writes. Redis shows small hashes in insertion order, and users expect that. One difference remains: an overwritten field keeps its position in Redis, but moves to the end here.
 const orderedMax = 512
 
 // All calls fn with each field. Fields of a small hash come in the order in which they were written. The element is valid only until fn
@@ -192,31 +189,31 @@ func (f *Fields) All(fn func(*mvcc.Element)) {
 
 func (f *Fields) all(fn func(*mvcc.Element)) {
 	f.c.Ascend(0, func(e *mvcc.Element) bool {
-		if f.has(e) {
+		if f.isLive(e) {
 			fn(e)
 		}
 		return true
 	})
 }
 
-// Scan is mvcc.Collection's Scan without fields past their deadlines.
+// Scan is like mvcc.Collection.Scan, but skips expired fields.
 func (f *Fields) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (next uint64) {
 	return f.c.Scan(cursor, count, func(e *mvcc.Element) {
-		if f.has(e) {
+		if f.isLive(e) {
 			fn(e)
 		}
 	})
 }
 
-// Numbered gives each of Len fields a number from 0 on. If due fields are still in the store, it walks over all fields.
-func (f *Fields) Numbered() func(i int) mvcc.Element {
-	if f.gone() == 0 {
+// Indexer returns a function that gives the field with an index from 0 to Len()-1. If expired fields are still in the store, it visits all fields first.
+func (f *Fields) Indexer() func(i int) mvcc.Element {
+	if f.countExpired() == 0 {
 		return func(i int) mvcc.Element {
 			e, _ := f.c.At(i)
 			return e
 		}
 	}
-	if f.v.Long(f.c.Len()) {
+	if f.v.DeferLongRead(f.c.Len()) {
 		return func(int) mvcc.Element { return mvcc.Element{} }
 	}
 	var list []mvcc.Element

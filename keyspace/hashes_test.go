@@ -82,23 +82,23 @@ func (r *hashRig) step(tx *Tx) string {
 		r.t.Fatal(err)
 	}
 	fields := r.model[db][k]
-	was, had := fields[f]
+	was, existed := fields[f]
 	switch r.rand.IntN(10) {
 	case 0, 1:
 		v := fmt.Sprint(r.rand.IntN(100))
-		r.same("set", h.Set([]byte(f), []byte(v)), !had)
+		r.same("set", h.Set([]byte(f), []byte(v)), !existed)
 		r.model.put(db, k, f, v, 0)
 		return fmt.Sprintf("%d> set %s %s", db, k, f)
 	case 2:
-		r.same("delete", h.Delete([]byte(f)), had)
+		r.same("delete", h.Delete([]byte(f)), existed)
 		delete(fields, f)
 		return fmt.Sprintf("%d> delete %s %s", db, k, f)
 	case 3:
 		want := NoField
-		if had && was.deadline != 0 {
+		if existed && was.deadline != 0 {
 			want = FieldChanged
 			r.model.put(db, k, f, was.value, 0)
-		} else if had {
+		} else if existed {
 			want = NoDeadline
 		}
 		r.same("persist", h.Persist([]byte(f)), want)
@@ -110,17 +110,17 @@ func (r *hashRig) step(tx *Tx) string {
 }
 
 func (r *hashRig) expire(h *Hash, db uint32, k, f string) string {
-	was, had := r.model[db][k][f]
+	was, existed := r.model[db][k][f]
 	deadline := r.now + r.rand.Int64N(60) - 5
 	when := []ExpireIf{0, IfNoDeadline, IfDeadline, IfLater, IfEarlier}[r.rand.IntN(5)]
 	want := NoField
 	switch {
-	case had && !when.met(was.deadline, deadline):
+	case existed && !when.allows(was.deadline, deadline):
 		want = FieldRefused
-	case had && deadline <= r.now:
-		want = FieldEnded
+	case existed && deadline <= r.now:
+		want = FieldDeleted
 		delete(r.model[db][k], f)
-	case had:
+	case existed:
 		want = FieldChanged
 		r.model.put(db, k, f, was.value, deadline)
 	}
@@ -130,16 +130,16 @@ func (r *hashRig) expire(h *Hash, db uint32, k, f string) string {
 
 // across does operations on whole keys.
 func (r *hashRig) across(tx *Tx, db uint32, k, dest string) string {
-	m, there := &r.model, len(r.model[db][k]) > 0
+	m, exists := &r.model, len(r.model[db][k]) > 0
 	switch r.rand.IntN(7) {
 	case 0:
-		r.same("delete key", tx.Delete([]byte(k)), there)
+		r.same("delete key", tx.Delete([]byte(k)), exists)
 		delete(m[db], k)
 	case 1:
-		if ok, _ := tx.Rename([]byte(k), []byte(dest), false); ok != there {
+		if ok, _ := tx.Rename([]byte(k), []byte(dest), false); ok != exists {
 			r.fail("rename %s: %v", k, ok)
 		}
-		if there && k != dest {
+		if exists && k != dest {
 			m[db][dest] = m[db][k]
 			delete(m[db], k)
 		}
@@ -204,7 +204,7 @@ func (r *hashRig) check(of func(db uint32) View) {
 				r.fail("%d> %s is listed, and not there: %v", db, key, err)
 			}
 			h.All(func(e *mvcc.Element) { shown.put(db, string(key), string(e.Name), string(e.Value), e.Deadline) })
-			at := h.Numbered()
+			at := h.Indexer()
 			for i := range h.Len() {
 				if e := at(i); shown[db][string(key)][string(e.Name)].value != string(e.Value) {
 					r.fail("%d> %s: field %d is %q, which is not there", db, key, i, e.Name)
@@ -223,8 +223,8 @@ func (r *hashRig) check(of func(db uint32) View) {
 	}
 }
 
-// endDue applies the leader's proposals until nothing is due.
-func (r *hashRig) endDue(b *mvcc.Batch) {
+// deleteExpired applies the leader's proposals until nothing is due.
+func (r *hashRig) deleteExpired(b *mvcc.Batch) {
 	for range 100 {
 		due := r.space.DueFields(r.now, 3)
 		if len(due) == 0 {
@@ -234,7 +234,7 @@ func (r *hashRig) endDue(b *mvcc.Batch) {
 		for _, d := range due {
 			tx.Select(d.DB)
 			for _, key := range d.Keys {
-				tx.EndDueFields(key, 2)
+				tx.DeleteExpiredFields(key, 2)
 			}
 		}
 		tx.Commit()
@@ -250,13 +250,13 @@ func (r *hashRig) checkReopened() {
 func (r *hashRig) sameFields(fresh *Space) {
 	r.t.Helper()
 	show := func(s *Space) (out string) {
-		for _, ks := range slices.Sorted(maps.Keys(s.fields.queues)) {
-			s.fields.queues[ks].Due(1<<62, func(deadline int64, ref mvcc.Ref) bool {
+		for _, ks := range slices.Sorted(maps.Keys(s.fieldDeadlines.queues)) {
+			s.fieldDeadlines.queues[ks].Due(1<<62, func(deadline int64, ref mvcc.Ref) bool {
 				out += fmt.Sprintf("%d: %d %d\n", ks, deadline, ref)
 				return true
 			})
-			if n := s.fields.queues[ks].Len(); n != len(s.fields.at[ks]) {
-				out += fmt.Sprintf("%d in the queue of %d, %d beside it", n, ks, len(s.fields.at[ks]))
+			if n := s.fieldDeadlines.queues[ks].Len(); n != len(s.fieldDeadlines.at[ks]) {
+				out += fmt.Sprintf("%d in the queue of %d, %d beside it", n, ks, len(s.fieldDeadlines.at[ks]))
 			}
 		}
 		return out
@@ -284,7 +284,7 @@ func TestFieldsModel(t *testing.T) {
 				r.request(b)
 			}
 			if r.rand.IntN(3) == 0 {
-				r.endDue(b)
+				r.deleteExpired(b)
 			}
 			r.store.Unlock()
 			if err := b.Commit(uint64(i + 1)); err != nil {
@@ -342,7 +342,7 @@ func TestFieldsBetweenTimes(t *testing.T) {
 
 // A change deletes some of the due fields, and treats all of them as absent.
 func TestManyDueFields(t *testing.T) {
-	const n = 3 * dueFieldsPerWrite
+	const n = 3 * expiredFieldsPerWrite
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) {
 		h, _ := tx.Hash([]byte("h"))
@@ -353,8 +353,8 @@ func TestManyDueFields(t *testing.T) {
 	})
 	r.apply(1001, func(tx *Tx) {
 		h, _ := tx.Hash([]byte("h"))
-		if h.Len() != 1 || h.due() != n-dueFieldsPerWrite {
-			t.Errorf("%d fields, and %d that are due", h.Len(), h.due())
+		if h.Len() != 1 || h.countExpired() != n-expiredFieldsPerWrite {
+			t.Errorf("%d fields, and %d that are due", h.Len(), h.countExpired())
 		}
 		for i := range n {
 			if _, ok := h.Lookup(fmt.Appendf(nil, "f%d", i)); ok {

@@ -8,7 +8,7 @@ import (
 
 // HistoryRange says which versions of a key to show.
 type HistoryRange struct {
-	From, To    uint64 // main revisions, both included; From 0 means the oldest kept, To 0 the newest
+	From, To    uint64 // main revisions, both included; From 0 means the oldest retained one, To 0 the newest
 	NewestFirst bool
 	Count       int // 0 means all
 }
@@ -16,8 +16,7 @@ type HistoryRange struct {
 // historyPage is how many versions History reads from the disk between pauses.
 const historyPage = 100
 
-// History calls fn with the versions of a key in the database's present keyspace, tombstones included, and with their values, which belong to
-// fn. It returns mvcc.ErrCompacted if versions at From may be gone. It reads the disk, so it must not run on the event loop.
+// History calls fn with the versions of a key in the database's current keyspace, including tombstones, and with their values, which belong to fn. It returns mvcc.ErrCompacted if versions at From may have been discarded. It reads the disk, so it must not run on the event loop.
 func (v *View) History(key []byte, r HistoryRange, fn func(version mvcc.Version, value []byte)) error {
 	if r.From != 0 && r.From < v.space.Store.Compacted() {
 		return mvcc.ErrCompacted
@@ -29,14 +28,14 @@ func (v *View) History(key []byte, r HistoryRange, fn func(version mvcc.Version,
 		r.Count = math.MaxInt
 	}
 	p := *v
-	if v.Pauses {
-		if pinned, ok := v.pin(); ok {
+	if v.MayPause {
+		if pinned, ok := v.withFixedRevision(); ok {
 			p = pinned
 		}
 	}
 	for last, more := (mvcc.Revision{}), true; more; v.pause() {
 		if p.mv.Err() != nil {
-			return mvcc.ErrCompacted // compaction passed the view meanwhile
+			return mvcc.ErrCompacted // the view's revision was compacted during a pause
 		}
 		last, more = p.historyPage(key, &r, last, fn)
 	}
@@ -44,7 +43,7 @@ func (v *View) History(key []byte, r HistoryRange, fn func(version mvcc.Version,
 	return nil
 }
 
-// historyPage shows the versions after last. It returns the last one shown, and whether there may be more.
+// historyPage calls fn with one page of the versions after last. It returns the last version of the page, and whether there may be more.
 func (v *View) historyPage(key []byte, r *HistoryRange, last mvcc.Revision, fn func(mvcc.Version, []byte)) (mvcc.Revision, bool) {
 	from, to := mvcc.Revision{Main: r.From}, mvcc.EndOf(r.To)
 	switch {
@@ -56,7 +55,7 @@ func (v *View) historyPage(key []byte, r *HistoryRange, last mvcc.Revision, fn f
 	}
 	n := 0
 	v.mv.Versions(v.ks, key, from, to, r.NewestFirst, func(version mvcc.Version) bool {
-		value := v.pastValue(&version)
+		value := v.versionValue(&version)
 		fn(version, value)
 		last = version.Mod
 		n++
@@ -66,23 +65,23 @@ func (v *View) historyPage(key []byte, r *HistoryRange, last mvcc.Revision, fn f
 	return last, n == historyPage && r.Count > 0
 }
 
-// historyBytes is the memory of one change while the reply to HISTORY is made, without its name and value.
+// historyBytes is the memory that one change takes while the reply to HISTORY is built, without its name and value.
 const historyBytes = 256
 
-// stepsOfRecord is what reading a change from the disk counts for.
-const stepsOfRecord = 200
+// stepsPerDiskRecord is the cost of reading one change from disk.
+const stepsPerDiskRecord = 200
 
-// showPast counts a change whose name and value have that many bytes.
-func (v *View) showPast(bytes int) {
-	if v.reader {
-		v.allowance.Take(historyBytes + bytes)
-		v.work.more(stepsOfRecord)
+// chargeHistoryEntry charges for a change whose name and value have that many bytes.
+func (v *View) chargeHistoryEntry(bytes int) {
+	if v.nodeLocal {
+		v.allowance.Charge(historyBytes + bytes)
+		v.work.chargeBudgeted(stepsPerDiskRecord)
 	}
 }
 
-// pastValue returns a copy of a version's value, or nil for a tombstone.
-func (v *View) pastValue(version *mvcc.Version) []byte {
-	if v.showPast(version.Len); version.Tombstone {
+// versionValue returns a copy of a version's value, or nil for a tombstone.
+func (v *View) versionValue(version *mvcc.Version) []byte {
+	if v.chargeHistoryEntry(version.Len); version.Tombstone {
 		return nil
 	}
 	return append([]byte{}, v.Value(version.Item)...)

@@ -13,9 +13,9 @@ type ElementChange struct {
 	Type      mvcc.Type    // of the key
 	Tombstone bool         // the key was deleted
 	Created   bool         // the key was created with its collection; false if the collection came from another name
-	Element   mvcc.Element // as it was put, or only its place
-	OfElement bool
-	Removed   int // elements that were removed: more than one if they were cut off a list or stream at once
+	Element   mvcc.Element // the element that was written, or only its position if it was removed
+	IsElement bool
+	Removed   int // number of elements removed: more than one for a bulk trim of a list or stream
 	Version   uint64
 	Value     []byte      // of a string
 	Entry     StreamEntry // of a stream: the entry that was put, or only the id of one that was removed
@@ -23,9 +23,7 @@ type ElementChange struct {
 	changes uint64 // number of changes of elements, up to this one
 }
 
-// ElementHistory returns the history of a key that has, or had, elements: its own versions, and the changes of elements between them. If the
-// database was flushed or swapped in that range, it serves keys of any type. Otherwise ok is false for a key that was never anything but a
-// string: use History for that. It holds the whole result in memory, or little more than r.Count changes, and must not run on the event loop.
+// ElementHistory returns the history of a key that is or was a collection: its own versions, and the changes of elements between them. If the database was flushed or swapped in that range, it handles keys of any type. Otherwise ok is false for a key that was always a string: use History for that. It holds the whole result in memory, or little more than r.Count changes, and must not run on the event loop.
 func (v *View) ElementHistory(key []byte, r HistoryRange) (list []ElementChange, ok bool, err error) {
 	if r.From != 0 && r.From < v.space.Store.Compacted() {
 		return nil, false, mvcc.ErrCompacted
@@ -34,17 +32,17 @@ func (v *View) ElementHistory(key []byte, r HistoryRange) (list []ElementChange,
 		r.To = math.MaxUint64
 	}
 	p := *v
-	if v.Pauses {
-		if pinned, is := v.pin(); is {
+	if v.MayPause {
+		if pinned, is := v.withFixedRevision(); is {
 			p = pinned
 		}
 	}
-	eras, err := p.eras(&r)
+	eras, err := p.bindingSpans(&r)
 	switch {
 	case err != nil:
 		return nil, false, err
 	case len(eras) > 1:
-		list, err = p.acrossEras(key, r, eras)
+		list, err = p.historyAcrossBindings(key, r, eras)
 		ok = err == nil
 	default:
 		list, ok, err = p.elementHistory(key, r)
@@ -53,7 +51,7 @@ func (v *View) ElementHistory(key []byte, r HistoryRange) (list []ElementChange,
 	return list, ok, err
 }
 
-// elementHistory is ElementHistory in the view's keyspace. A view that pauses must be pinned. r.To must be set.
+// elementHistory is ElementHistory in the view's keyspace. A view that may pause must have a fixed revision. r.To must be set.
 func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange, ok bool, err error) {
 	for next := r.To; next > 0 && !ok; v.pause() {
 		ok, next = v.mv.HadElements(v.ks, key, next, historySteps)
@@ -81,40 +79,40 @@ func (v *View) elementHistory(key []byte, r HistoryRange) (list []ElementChange,
 // historySteps is how many versions are looked at between pauses, if they need not be read.
 const historySteps = 10_000
 
-// tenure is the time during which a collection had the name in question. Earlier and later changes belong to another name.
-type tenure struct {
-	id        mvcc.Revision // of the collection
-	from, row mvcc.Revision // the key's first and last version with the collection
-	end       mvcc.Revision // the first version without it; zero if there is none yet
+// nameSpan is the range of revisions during which a collection had the name in question. Its earlier and later changes belong to another name.
+type nameSpan struct {
+	id                mvcc.Revision // of the collection
+	from, lastVersion mvcc.Revision // the key's first and last version with the collection
+	end               mvcc.Revision // the first version without it; zero if there is none yet
 }
 
-// enough reports whether n changes are as many as were asked for.
+// enough reports whether n changes satisfy Count.
 func (r *HistoryRange) enough(n int) bool { return r.Count > 0 && n >= r.Count }
 
 // allChanges returns the versions of a key and the changes of its elements, in no order. One may be the version that the key had before
 // r.From. The first r.Count changes in the order of r are complete; others may be missing or belong to another name. It pauses after each
 // page, so it looks collections up again by the version that has them.
 func (v *View) allChanges(key []byte, r HistoryRange) (list []ElementChange, err error) {
-	var tenures []tenure
+	var spans []nameSpan
 	note := func(row mvcc.Version, value []byte) {
-		list = append(list, v.ownChange(&row, value))
-		tenures = v.noteTenure(tenures, &row)
+		list = append(list, v.keyChange(&row, value))
+		spans = v.extendNameSpans(spans, &row)
 	}
 	own := HistoryRange{From: r.From, To: r.To, Count: math.MaxInt}
 	// Two more than r.Count are read: one is before r.From, and the last may have no end yet.
 	for last, more := v.lastUnneeded(key, &r), true; more && (r.NewestFirst || !r.enough(len(list)-2)); v.pause() {
 		if v.mv.Err() != nil {
-			return nil, mvcc.ErrCompacted // compaction passed the view meanwhile
+			return nil, mvcc.ErrCompacted // the view's revision was compacted during a pause
 		}
 		last, more = v.historyPage(key, &own, last, note)
 	}
 	rows := len(list)
-	lost := r.From > 0 && v.mv.Err() == nil && v.lostChanges(key, tenures, r.From)
+	lost := r.From > 0 && v.mv.Err() == nil && v.lostChanges(key, spans, r.From)
 	if r.NewestFirst {
-		slices.Reverse(tenures)
+		slices.Reverse(spans)
 	}
-	for _, t := range tenures {
-		t.narrow(&r)
+	for _, t := range spans {
+		t.clip(&r)
 		for more := true; more && !r.enough(len(list)-rows); v.pause() {
 			if v.mv.Err() != nil {
 				return nil, mvcc.ErrCompacted
@@ -152,8 +150,8 @@ func countAfter(list []ElementChange, main uint64) (n int) {
 	return n
 }
 
-// narrow cuts a tenure to the part within a range, so that it has an end.
-func (t *tenure) narrow(r *HistoryRange) {
+// clip restricts the span to the part within a range, so that it has an end.
+func (t *nameSpan) clip(r *HistoryRange) {
 	if t.from.Main < r.From {
 		t.from = mvcc.Revision{Main: r.From}
 	}
@@ -164,16 +162,16 @@ func (t *tenure) narrow(r *HistoryRange) {
 
 // lostChanges reports whether elements changed exactly at the compacted revision. Their new values may still be known then, but not what was
 // removed.
-func (v *View) lostChanges(key []byte, tenures []tenure, from uint64) (lost bool) {
+func (v *View) lostChanges(key []byte, spans []nameSpan, from uint64) (lost bool) {
 	if from != v.space.Store.Compacted() {
 		return false
 	}
-	for i := range tenures {
-		t := &tenures[i]
+	for i := range spans {
+		t := &spans[i]
 		if t.from.Main > from || !t.end.IsZero() && t.end.Main < from {
 			continue
 		}
-		v.mv.Versions(v.ks, key, t.row, t.row, false, func(version mvcc.Version) bool {
+		v.mv.Versions(v.ks, key, t.lastVersion, t.lastVersion, false, func(version mvcc.Version) bool {
 			lost = lost || v.mv.ElementsChangedAt(version.Item, from)
 			return false
 		})
@@ -181,7 +179,7 @@ func (v *View) lostChanges(key []byte, tenures []tenure, from uint64) (lost bool
 	return lost
 }
 
-func (v *View) ownChange(row *mvcc.Version, value []byte) ElementChange {
+func (v *View) keyChange(row *mvcc.Version, value []byte) ElementChange {
 	c := ElementChange{Rev: row.Mod, Type: row.Type, Tombstone: row.Tombstone, Version: row.Version}
 	switch {
 	case row.Tombstone:
@@ -194,15 +192,15 @@ func (v *View) ownChange(row *mvcc.Version, value []byte) ElementChange {
 	return c
 }
 
-// noteTenure continues the last tenure, or ends it and begins another, according to the key's next version.
-func (v *View) noteTenure(list []tenure, row *mvcc.Version) []tenure {
+// extendNameSpans extends the last span, or closes it and starts another, according to the key's next version.
+func (v *View) extendNameSpans(list []nameSpan, row *mvcc.Version) []nameSpan {
 	var id mvcc.Revision
 	if !row.Tombstone && row.Type.HasElements() {
 		id = v.mv.CollectionID(row.Item)
 	}
 	if n := len(list); n > 0 && list[n-1].end.IsZero() {
 		if list[n-1].id == id {
-			list[n-1].row = row.Mod
+			list[n-1].lastVersion = row.Mod
 			return list
 		}
 		list[n-1].end = row.Mod
@@ -210,16 +208,15 @@ func (v *View) noteTenure(list []tenure, row *mvcc.Version) []tenure {
 	if id.IsZero() {
 		return list
 	}
-	return append(list, tenure{id: id, from: row.Mod, row: row.Mod})
+	return append(list, nameSpan{id: id, from: row.Mod, lastVersion: row.Mod})
 }
 
-// elementPage appends the next changes of the elements in a narrowed tenure, cuts them off the tenure, and reports whether there may be more.
-// If compaction has passed the tenure meanwhile, there are none.
-func (v *View) elementPage(list []ElementChange, key []byte, t *tenure, newestFirst bool) ([]ElementChange, bool) {
+// elementPage appends the next element changes of a clipped span, removes their range from the span, and reports whether there may be more. It finds none if the span was compacted in the meantime.
+func (v *View) elementPage(list []ElementChange, key []byte, t *nameSpan, newestFirst bool) ([]ElementChange, bool) {
 	n := 0
-	v.mv.Versions(v.ks, key, t.row, t.row, false, func(version mvcc.Version) bool {
+	v.mv.Versions(v.ks, key, t.lastVersion, t.lastVersion, false, func(version mvcc.Version) bool {
 		v.mv.ElementChanges(version.Item, t.from, t.end, newestFirst, func(e *mvcc.ElementEvent) bool {
-			v.showPast(len(e.Name) + len(e.Value))
+			v.chargeHistoryEntry(len(e.Name) + len(e.Value))
 			rev := mvcc.Revision{Main: e.Main, Sub: e.Sub}
 			if newestFirst {
 				t.end = rev.Previous()
@@ -227,10 +224,10 @@ func (v *View) elementPage(list []ElementChange, key []byte, t *tenure, newestFi
 				t.from = rev.Next()
 			}
 			list = append(list, ElementChange{
-				Rev: rev, Type: version.Type, Element: e.Element, OfElement: true, Removed: e.Removed, changes: e.Changes,
+				Rev: rev, Type: version.Type, Element: e.Element, IsElement: true, Removed: e.Removed, changes: e.Changes,
 			})
 			if version.Type == mvcc.Stream {
-				list[len(list)-1].Entry = v.pastEntry(version.Item, &e.Element)
+				list[len(list)-1].Entry = v.historicalEntry(version.Item, &e.Element)
 			}
 			n++
 			return n < historyPage
@@ -245,7 +242,7 @@ func countVersions(list []ElementChange) {
 	own := uint64(0) // may wrap around: see mvcc.Tx.Move
 	for i := range list {
 		c := &list[i]
-		if !c.OfElement {
+		if !c.IsElement {
 			own = c.Version
 		}
 		c.Version = own + c.changes

@@ -51,18 +51,18 @@ func (tx *Tx) AddHLL(key []byte, elements [][]byte) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	changed, most := it.Len == 0, tx.space.hllSparseMax()
+	changed, limit := it.Len == 0, tx.space.hllSparseMax()
 	for _, element := range elements {
 		i, rank := hllRank(element)
 		raised := false
-		tx.work.sparse(h)
-		if h, raised, err = h.raise(i, rank, most); err != nil {
+		tx.work.chargeSparseSearch(h)
+		if h, raised, err = h.raise(i, rank, limit); err != nil {
 			return false, err
 		}
 		changed = changed || raised
 	}
 	if changed {
-		h.forgetCount()
+		h.invalidateCount()
 		tx.putChanged(key, it, h)
 		tx.Notify(ClassString, "pfadd", key)
 	}
@@ -81,8 +81,8 @@ func (tx *Tx) hllCopy(key []byte) (mvcc.Item, HLL, error) {
 	if _, err := asHLL(tx.Value(it)); err != nil {
 		return it, nil, err
 	}
-	tx.Copies(it.Len - hllDenseBytes) // a corrupted value may have any length
-	return it, HLL(tx.grown(it, it.Len)), nil
+	tx.ChargeCopy(it.Len - hllDenseBytes) // a corrupted value may have any length
+	return it, HLL(tx.copyForEdit(it, it.Len)), nil
 }
 
 // MergeHLLs makes dest the union of the HyperLogLogs at dest and at keys. It is dense if one of them is.
@@ -90,7 +90,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 	var union hllRegisters
 	dense := false
 	for _, key := range append([][]byte{dest}, keys...) {
-		tx.work.read(hllAsBytes)
+		tx.work.chargeRead(hllReadCostBytes)
 		s, ok, err := tx.ReadString(key)
 		if err != nil {
 			return err
@@ -102,9 +102,9 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		if err != nil {
 			return err
 		}
-		tx.work.more(2 * len(h)) // its registers are read, and raised in the result
+		tx.work.chargeBudgeted(2 * len(h)) // its registers are read, and raised in the result
 		dense = dense || !h.Sparse()
-		if !union.unite(h) {
+		if !union.merge(h) {
 			return ErrHLLCorrupted
 		}
 	}
@@ -117,18 +117,18 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 			return err
 		}
 	}
-	most := tx.space.hllSparseMax()
+	limit := tx.space.hllSparseMax()
 	for i, rank := range union {
 		if rank == 0 {
 			continue
 		}
-		tx.work.sparse(h)
-		if h, _, err = h.raise(i, rank, most); err != nil {
+		tx.work.chargeSparseSearch(h)
+		if h, _, err = h.raise(i, rank, limit); err != nil {
 			return err
 		}
 	}
-	h.forgetCount()
-	tx.putGrown(dest, it, h)
+	h.invalidateCount()
+	tx.putEdited(dest, it, h)
 	tx.Notify(ClassString, "pfadd", dest) // the name that Redis uses for PFADD and PFMERGE
 	return nil
 }
@@ -143,7 +143,7 @@ func (tx *Tx) MakeHLLDense(key []byte) (bool, error) {
 		return false, err
 	}
 	it, _, _ := tx.str(key)
-	tx.putGrown(key, it, h)
+	tx.putEdited(key, it, h)
 	return true, nil
 }
 
@@ -162,19 +162,19 @@ func (v *View) CountHLLs(keys [][]byte) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if ok && !union.unite(h) {
+		if ok && !union.merge(h) {
 			return 0, ErrHLLCorrupted
 		}
 	}
 	return union.count(), nil
 }
 
-// hllAsBytes is the number of bytes read that a HyperLogLog counts for, since its registers are read one by one.
-const hllAsBytes = 64 << 10
+// hllReadCostBytes is the number of bytes that reading a HyperLogLog is charged as, because its registers are read one by one.
+const hllReadCostBytes = 64 << 10
 
-// hll returns the HyperLogLog at key. If this view may not load the value, it notes that and treats the key as absent.
+// hll returns the HyperLogLog at key. If this view may not load the value, it sets Need and treats the key as absent.
 func (v *View) hll(key []byte) (HLL, bool, error) {
-	v.work.read(hllAsBytes)
+	v.work.chargeRead(hllReadCostBytes)
 	s, ok, err := v.String(key)
 	if err != nil || !ok || s == nil && v.need&NeedDisk != 0 {
 		return nil, false, err
@@ -184,7 +184,7 @@ func (v *View) hll(key []byte) (HLL, bool, error) {
 		return nil, false, nil
 	}
 	h, err := asHLL(s)
-	v.work.more(len(h))
+	v.work.chargeBudgeted(len(h))
 	return h, err == nil, err
 }
 
@@ -196,9 +196,9 @@ func asHLL(s []byte) (HLL, error) {
 	return HLL(s), nil
 }
 
-// sparse counts the search for a register, which passes half of a sparse HyperLogLog.
-func (m meter) sparse(h HLL) {
+// chargeSparseSearch charges for finding a register, which scans half of a sparse HyperLogLog on average.
+func (m meter) chargeSparseSearch(h HLL) {
 	if h.Sparse() {
-		m.more(len(h) / 2)
+		m.chargeBudgeted(len(h) / 2)
 	}
 }

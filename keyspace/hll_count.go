@@ -9,8 +9,8 @@ import (
 // hllRegisters has one byte for each register. It is the union of several HyperLogLogs.
 type hllRegisters [hllRegisterCount]byte
 
-// unite raises the registers to those of h. It returns false if h is corrupted.
-func (all *hllRegisters) unite(h HLL) bool {
+// merge raises the registers to those of h. It returns false if h is corrupted.
+func (all *hllRegisters) merge(h HLL) bool {
 	if !h.Sparse() {
 		for i := range all {
 			all[i] = max(all[i], h.register(i))
@@ -25,11 +25,11 @@ func (all *hllRegisters) unite(h HLL) bool {
 }
 
 func (all *hllRegisters) count() int64 {
-	var have hllHistogram
+	var histogram hllHistogram
 	for _, value := range all {
-		have[value]++
+		histogram[value]++
 	}
-	return have.estimate()
+	return histogram.estimate()
 }
 
 // hllHistogram has the number of registers for each value.
@@ -40,34 +40,34 @@ func (h HLL) Count() (int64, error) {
 	if n, good := h.cached(); good {
 		return n, nil
 	}
-	var have hllHistogram
+	var histogram hllHistogram
 	if !h.Sparse() {
 		for i := range hllRegisterCount {
-			have[h.register(i)]++
+			histogram[h.register(i)]++
 		}
-		return have.estimate(), nil
+		return histogram.estimate(), nil
 	}
-	if !h.walk(func(_ int, r hllRun) { have[r.value] += r.n }) {
+	if !h.walk(func(_ int, r hllRun) { histogram[r.value] += r.n }) {
 		return 0, ErrHLLCorrupted
 	}
-	return have.estimate(), nil
+	return histogram.estimate(), nil
 }
 
-// estimate is Otmar Ertl's improved estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017), with Redis' order of
+// estimate is Otmar Ertl's improved estimator ("OnlyNew cardinality estimation algorithms for HyperLogLog sketches", 2017), with Redis' order of
 // operations. On some machines a compiler would fuse a product with the following sum, which rounds once where Redis rounds twice. The
 // conversions around products prevent that.
-func (have *hllHistogram) estimate() int64 {
+func (histogram *hllHistogram) estimate() int64 {
 	const (
 		m        = float64(hllRegisterCount)
 		rankMax  = 64 - hllIndexBits // the highest rank of a hash with a one among its other bits
 		alphaInf = 0.721347520444481703680
 	)
-	z := m * hllTau((m-float64(have[rankMax+1]))/m)
+	z := m * hllTau((m-float64(histogram[rankMax+1]))/m)
 	for rank := rankMax; rank >= 1; rank-- {
-		z += float64(have[rank])
+		z += float64(histogram[rank])
 		z *= 0.5
 	}
-	z += float64(m * hllSigma(float64(have[0])/m))
+	z += float64(m * hllSigma(float64(histogram[0])/m))
 	n := math.Round(alphaInf * m * m / z)
 	if !(n < math.MaxInt64) { // impossible registers, for which Redis' conversion gives the lowest integer
 		return math.MinInt64

@@ -23,14 +23,14 @@ const (
 	hllMagic       = "HYLL"
 	hllFormAt      = 4
 	hllCountAt     = 8
-	hllStaleAt     = 15 // of the byte with the bit for a count that is out of date
+	hllStaleAt     = 15 // offset of the byte whose top bit marks the cached count as stale
 	hllStale       = 0x80
 	hllHeaderBytes = 16
 
 	hllDense  = 0
 	hllSparse = 1
 
-	hllIndexBits     = 14 // of the hash: they select the register
+	hllIndexBits     = 14 // bits of the hash that select the register
 	hllRegisterCount = 1 << hllIndexBits
 	hllRegisterBits  = 6
 	hllRegisterMax   = 1<<hllRegisterBits - 1
@@ -53,8 +53,8 @@ func emptyHLL() HLL {
 // Sparse reports whether the form is the sparse one.
 func (h HLL) Sparse() bool { return h[hllFormAt] == hllSparse }
 
-// forgetCount marks the count in the header as out of date.
-func (h HLL) forgetCount() { h[hllStaleAt] |= hllStale }
+// invalidateCount marks the count in the header as out of date.
+func (h HLL) invalidateCount() { h[hllStaleAt] |= hllStale }
 
 // cached returns the count in the header; false if it is out of date.
 func (h HLL) cached() (int64, bool) {
@@ -86,7 +86,7 @@ type hllRun struct {
 	value byte
 }
 
-// run reads the run at p. If its second byte is missing, that counts as 0, as the byte behind a string does in Redis.
+// run reads the run at p. A missing second byte counts as 0, like the terminator after a string in Redis.
 func (h HLL) run(p int) hllRun {
 	c := h[p]
 	switch {
@@ -166,7 +166,7 @@ func (h HLL) raise(i int, value byte, sparseMax int64) (HLL, bool, error) {
 	}
 	h = slices.Replace(h, p, p+old.size, split...)
 	h = h.join(before)
-	h.forgetCount()
+	h.invalidateCount()
 	return h, true, nil
 }
 
@@ -254,6 +254,6 @@ func (h HLL) Decode() string {
 // Registers returns the values of all registers of the dense form.
 func (h HLL) Registers() []byte {
 	var all hllRegisters
-	all.unite(h)
+	all.merge(h)
 	return all[:]
 }

@@ -15,12 +15,12 @@ const (
 // SelfTestHLL checks the arithmetic of HyperLogLogs with random numbers: registers do not overlap, both forms agree, and the estimate is
 // accurate enough.
 func SelfTestHLL(seed uint64) error {
-	chance := rng{seed}
+	random := rng{seed}
 	dense := make(HLL, hllDenseBytes)
 	for range selfTestCycles {
 		var want [hllRegisterCount]byte
 		for i := range want {
-			want[i] = byte(chance.next() & hllRegisterMax)
+			want[i] = byte(random.next() & hllRegisterMax)
 			dense.setRegister(i, want[i])
 		}
 		for i := range want {
@@ -29,7 +29,7 @@ func SelfTestHLL(seed uint64) error {
 			}
 		}
 	}
-	return selfTestCount(chance.next())
+	return selfTestCount(random.next())
 }
 
 func selfTestCount(seed uint64) error {
@@ -60,7 +60,7 @@ func selfTestCount(seed uint64) error {
 }
 
 func selfTestAgree(dense, sparse HLL, n int) error {
-	dense.forgetCount()
+	dense.invalidateCount()
 	got, err := dense.Count()
 	other, otherErr := sparse.Count()
 	if err := errors.Join(err, otherErr); err != nil {
@@ -69,8 +69,8 @@ func selfTestAgree(dense, sparse HLL, n int) error {
 	if got != other {
 		return errors.New("dense/sparse disagree")
 	}
-	most := int64(math.Ceil(1.04 / 128 * 6 * float64(n))) // six times the standard error, which is 1.04 / sqrt(16,384)
-	if off := max(int64(n)-got, got-int64(n)); off > most {
+	limit := int64(math.Ceil(1.04 / 128 * 6 * float64(n))) // six times the standard error, which is 1.04 / sqrt(16,384)
+	if off := max(int64(n)-got, got-int64(n)); off > limit {
 		return fmt.Errorf("too big an error: %d at %d elements", off, n)
 	}
 	return nil

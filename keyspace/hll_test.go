@@ -9,7 +9,7 @@ import (
 
 // TestHLLModel compares both forms with an array of registers, for every limit of the sparse form.
 func TestHLLModel(t *testing.T) {
-	for seed, most := range []int64{0, 20, 100, 3000, 20000, 1 << 40} {
+	for seed, limit := range []int64{0, 20, 100, 3000, 20000, 1 << 40} {
 		chance := rand.New(rand.NewPCG(uint64(seed), 0))
 		var model hllRegisters
 		dense, err := emptyHLL().dense()
@@ -31,7 +31,7 @@ func TestHLLModel(t *testing.T) {
 			want := value > model[i]
 			model[i] = max(model[i], value)
 			var got, gotDense bool
-			if sparse, got, err = sparse.raise(i, value, most); err != nil || got != want {
+			if sparse, got, err = sparse.raise(i, value, limit); err != nil || got != want {
 				t.Fatalf("raise(%d, %d) of the sparse form = %t, %v, want %t", i, value, got, err, want)
 			}
 			if dense, gotDense, err = dense.raise(i, value, 0); err != nil || gotDense != want {
@@ -39,10 +39,10 @@ func TestHLLModel(t *testing.T) {
 			}
 		}
 		if !bytes.Equal(sparse.Registers(), model[:]) || !bytes.Equal(dense.Registers(), model[:]) {
-			t.Errorf("up to %d bytes: the registers are not as set", most)
+			t.Errorf("up to %d bytes: the registers are not as set", limit)
 		}
-		if most < 1000 && sparse.Sparse() || most > 20000 && !sparse.Sparse() {
-			t.Errorf("up to %d bytes: %d bytes, sparse %t", most, len(sparse), sparse.Sparse())
+		if limit < 1000 && sparse.Sparse() || limit > 20000 && !sparse.Sparse() {
+			t.Errorf("up to %d bytes: %d bytes, sparse %t", limit, len(sparse), sparse.Sparse())
 		}
 	}
 }
@@ -79,12 +79,12 @@ func FuzzHLL(f *testing.F) {
 			return
 		}
 		h = bytes.Clone(h)
-		h.forgetCount()
+		h.invalidateCount()
 		register, value := int(i%hllRegisterCount), 1+value%51
 		_ = h.Decode()
 		n, err := h.Count()
 		var union hllRegisters
-		whole := union.unite(h)
+		whole := union.merge(h)
 		d, denseErr := h.dense()
 		if (err == nil) != whole || (denseErr == nil) != whole {
 			t.Fatalf("%q: Count %v, dense %v, unite %t", b, err, denseErr, whole)
@@ -107,7 +107,7 @@ func FuzzHLL(f *testing.F) {
 
 // TestPFAddWritesLittle: an element that changes one register of a dense HyperLogLog does not write all 12 KB of it.
 func TestPFAddWritesLittle(t *testing.T) {
-	const elements, most = 500, 2000 // bytes for each element
+	const elements, limit = 500, 2000 // bytes for each element
 	r, key := newRig(t, 1), []byte("h")
 	r.apply(1000, func(tx *Tx) {
 		_, err := tx.AddHLL(key, [][]byte{key})
@@ -115,7 +115,7 @@ func TestPFAddWritesLittle(t *testing.T) {
 			t.Fatal(ok, dense, err)
 		}
 	})
-	before := r.store.Touched()
+	before := r.store.MemtableBytesWritten()
 	for i := range elements {
 		r.apply(1000, func(tx *Tx) {
 			if _, err := tx.AddHLL(key, [][]byte{fmt.Append(nil, i)}); err != nil {
@@ -123,8 +123,8 @@ func TestPFAddWritesLittle(t *testing.T) {
 			}
 		})
 	}
-	if n := (r.store.Touched() - before) / elements; n > most {
-		t.Errorf("%d bytes are written for an element, want %d at most", n, most)
+	if n := (r.store.MemtableBytesWritten() - before) / elements; n > limit {
+		t.Errorf("%d bytes are written for an element, want %d at most", n, limit)
 	}
 	view := r.space.View(0, 1000, 1000, true)
 	if n, err := view.CountHLLs([][]byte{key}); err != nil || n < elements*9/10 || n > elements*11/10 {

@@ -4,29 +4,28 @@ import "github.com/redoubt-db/redoubt/mvcc"
 
 // Absent reports whether no key of that name exists. Like Find, it raises no event for a missing key.
 func (v *View) Absent(key []byte) bool {
-	_, there := v.Find(key)
-	return !there
+	_, exists := v.Find(key)
+	return !exists
 }
 
-// glimpse returns the collection at a key without counting the look-up. It returns nothing if the key is of another type, or if elements
-// have deadlines: then even a command without other effects may have to delete expired ones.
-func (v *View) glimpse(key []byte, t mvcc.Type) (c mvcc.Collection, ok bool) {
-	it, there := v.Find(key)
-	if !there || it.Type != t {
+// peekCollection returns the collection at a key, and raises no event if it is missing. It returns false if the key is of another type, or if elements have deadlines: then even a command without other effects may have to delete expired ones.
+func (v *View) peekCollection(key []byte, t mvcc.Type) (c mvcc.Collection, ok bool) {
+	it, exists := v.Find(key)
+	if !exists || it.Type != t {
 		return c, false
 	}
-	c = v.open(it)
+	c = v.openCollection(it)
 	return c, c.Volatile == 0
 }
 
 // HasNone reports whether key does not exist, or is of type t and has none of the named elements.
 func (v *View) HasNone(key []byte, t mvcc.Type, names [][]byte) bool {
-	c, ok := v.glimpse(key, t)
+	c, ok := v.peekCollection(key, t)
 	if !ok {
 		return v.Absent(key)
 	}
 	for _, name := range names {
-		if _, there := c.Lookup(name); there {
+		if _, exists := c.Lookup(name); exists {
 			return false
 		}
 	}
@@ -35,7 +34,7 @@ func (v *View) HasNone(key []byte, t mvcc.Type, names [][]byte) bool {
 
 // HasElement reports whether key is of type t and has an element of that name.
 func (v *View) HasElement(key []byte, t mvcc.Type, name []byte) bool {
-	c, ok := v.glimpse(key, t)
+	c, ok := v.peekCollection(key, t)
 	if ok {
 		_, ok = c.Lookup(name)
 	}
@@ -44,7 +43,7 @@ func (v *View) HasElement(key []byte, t mvcc.Type, name []byte) bool {
 
 // HasScore reports whether key is a sorted set with a member of that name and score.
 func (v *View) HasScore(key, name []byte, score float64) bool {
-	c, ok := v.glimpse(key, mvcc.ZSet)
+	c, ok := v.peekCollection(key, mvcc.ZSet)
 	if !ok {
 		return false
 	}
@@ -52,16 +51,16 @@ func (v *View) HasScore(key, name []byte, score float64) bool {
 	return ok && mvcc.Score(e.Value) == score
 }
 
-// lacksMost is how long a list may be for ListLacks to search it. If the item is found, the command has to search again.
-const lacksMost = 128
+// listLacksLenMax is the longest list that ListLacks searches. If the item is found, the command has to search again.
+const listLacksLenMax = 128
 
 // ListLacks reports whether key does not exist, or is a short list without that item.
 func (v *View) ListLacks(key, item []byte) bool {
-	c, ok := v.glimpse(key, mvcc.List)
+	c, ok := v.peekCollection(key, mvcc.List)
 	if !ok {
 		return v.Absent(key)
 	}
-	if c.Len() > lacksMost {
+	if c.Len() > listLacksLenMax {
 		return false
 	}
 	lacks := true
@@ -72,13 +71,13 @@ func (v *View) ListLacks(key, item []byte) bool {
 	return lacks
 }
 
-// IsSetWith reports whether key is a set that has all the names. The look-up leaves no trace.
+// IsSetWith reports whether key is a set that has all the names. The lookup raises no event and does not count as an access.
 func (v *View) IsSetWith(key []byte, names [][]byte) bool {
-	it, there := v.Find(key)
-	if !there || it.Type != mvcc.Set {
+	it, exists := v.Find(key)
+	if !exists || it.Type != mvcc.Set {
 		return false
 	}
-	m := Members{c: v.open(it), there: true}
+	m := Members{c: v.openCollection(it), exists: true}
 	for _, name := range names {
 		if !m.Has(name) {
 			return false

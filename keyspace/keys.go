@@ -75,7 +75,7 @@ func (tx *Tx) Copy(key []byte, db uint32, dest []byte, replace bool) (bool, erro
 		return false, ErrSameKey
 	}
 	it, ok := tx.Lookup(key)
-	tx.Looked(key, ok)
+	tx.CountLookup(key, ok)
 	if !ok {
 		return false, nil
 	}
@@ -86,7 +86,7 @@ func (tx *Tx) Copy(key []byte, db uint32, dest []byte, replace bool) (bool, erro
 	if it.Type.HasElements() {
 		tx.copyElements(it, to, dest)
 	} else {
-		tx.work.read(it.Len)
+		tx.work.chargeRead(it.Len)
 		tx.mv.Put(to, dest, it.Attr, tx.Value(it))
 	}
 	tx.NotifyIn(db, ClassNew, "new", dest)
@@ -116,54 +116,54 @@ func (tx *Tx) Swap(a, b uint32) error {
 	return nil
 }
 
-// overdueMax is how many keys past their deadlines Len counts on an event loop.
+// overdueMax is how many expired keys Len counts on an event loop.
 const overdueMax = 10_000
 
-// Len returns how many keys of the database are within their deadlines.
+// Len returns the number of keys in the database that have not expired.
 func (v *View) Len() int {
 	if v.space.foreign != nil {
-		return v.ownLen()
+		return v.countOwnedKeys()
 	}
-	if f := v.space.fork; f != nil {
+	if f := v.space.scratch; f != nil {
 		return f.countKeys(v)
 	}
 	n := v.mv.Len(v.ks)
-	if v.past {
+	if v.historical {
 		return n
 	}
 	limit := overdueMax
 	if v.mayLoad {
 		limit = n
 	}
-	gone, soon := v.space.due.overdue(v.ks, v.now, v.estimate, limit)
-	if gone == limit && !v.mayLoad {
+	expired, soon := v.space.keyDeadlines.overdue(v.ks, v.now, v.estimate, limit)
+	if expired == limit && !v.mayLoad {
 		v.need |= NeedLong
 	}
 	if soon {
 		v.need |= NeedTick
 	}
-	return n - gone - v.hollow() - len(v.space.lost.keys(v.space, v.ks, math.MaxInt))
+	return n - expired - v.countExpiredHashes() - len(v.space.orphans.keys(v.space, v.ks, math.MaxInt))
 }
 
 // Volatile returns how many keys of the database have a private deadline that has not passed.
 func (v *View) Volatile() int {
-	q := v.space.due.queues[v.ks]
+	q := v.space.keyDeadlines.queues[v.ks]
 	if q == nil {
 		return 0
 	}
-	gone, _ := v.space.due.overdue(v.ks, v.now, v.now, overdueMax)
-	return q.Len() - gone
+	expired, _ := v.space.keyDeadlines.overdue(v.ks, v.now, v.now, overdueMax)
+	return q.Len() - expired
 }
 
 // Random returns a live key of the database, chosen by Seed; false if there is none.
 func (v *View) Random() (key []byte, ok bool) {
-	chance := rng{v.Seed}
+	random := rng{v.Seed}
 	tries := randomTries
 	if v.replicated {
 		tries = 0 // which key is tried depends on how this replica's table grew
 	}
 	for range tries {
-		it, some := v.mv.Random(v.ks, chance.next())
+		it, some := v.mv.Random(v.ks, random.next())
 		if !some {
 			break
 		}
@@ -178,17 +178,17 @@ func (v *View) Random() (key []byte, ok bool) {
 		v.need |= NeedLong
 		return nil, false
 	}
-	v.searchKeys()
-	v.Seeks()
-	next := mvcc.RandomCursor(chance.next())
-	for rounds := 0; !ok && rounds < 2; v.pause() { // the first round may begin behind the only live key
+	v.grantKeyScan()
+	v.ChargeSeek()
+	next := mvcc.RandomCursor(random.next())
+	for rounds := 0; !ok && rounds < 2; v.pause() { // the first round may start after the only live key
 		if v.mv.Err() != nil {
-			panic(&DiskError{mvcc.ErrCompacted}) // compaction passed the view meanwhile
+			panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 		}
 		next = v.scan(next, randomTries, func(it mvcc.Item) {
-			v.Walked(1)
+			v.ChargeWalk(1)
 			if !ok && v.live(&it) {
-				key, ok = v.stay(it.Key), true
+				key, ok = v.stableBytes(it.Key), true
 			}
 		})
 		if next == 0 {
@@ -198,14 +198,14 @@ func (v *View) Random() (key []byte, ok bool) {
 	return key, ok
 }
 
-// randomTries is how many keys past their deadlines Random may meet before it looks through all keys. It then looks at that many at a time.
+// randomTries is how many expired keys Random may draw before it scans all keys. It is also the batch size of that scan.
 const randomTries = 64
 
-// Touch notes a use of a key, for IdleTime and for the choice of values that stay in memory. It returns false if the key does not exist.
+// Touch records an access to a key, for IdleTime and for the choice of values that stay in memory. It returns false if the key does not exist.
 func (v *View) Touch(key []byte) bool {
 	it, ok := v.Lookup(key)
 	if ok {
-		v.noteUse(it)
+		v.recordAccess(it)
 	}
 	return ok
 }

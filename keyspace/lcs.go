@@ -6,47 +6,46 @@ import "errors"
 // limits in this way. This program needs one bit for each.
 const LCSBytesMax = 512 << 20
 
-// lcsPairsQuick is how many pairs of positions an event loop may compare, which takes about a millisecond.
-const lcsPairsQuick = 1 << 18
+// lcsQuickPairsMax is how many pairs of positions an event loop may compare, which takes about a millisecond.
+const lcsQuickPairsMax = 1 << 18
 
 // ErrLCSTooLarge means that the strings are longer than LCSBytesMax allows.
 var ErrLCSTooLarge = errors.New("keyspace: strings too long for LCS")
 
-// Match is a stretch that the longest common subsequence takes from both strings. Both ends are included.
+// Match is a contiguous range that the longest common subsequence takes from both strings. Both ends are included.
 type Match struct {
 	AStart, AEnd int
 	BStart, BEnd int
 }
 
-// Len returns the length of the stretch.
+// Len returns the length of the range.
 func (m Match) Len() int { return m.AEnd - m.AStart + 1 }
 
-// lcsPairAs is the number of bytes read that a pair of characters counts for, since comparing takes longer than reading.
-const lcsPairAs = 8
+// lcsPairCostBytes is the number of bytes read that a pair of characters is charged as, because comparing takes longer than reading.
+const lcsPairCostBytes = 8
 
 // LCSFits reports whether LCS compares strings of these lengths.
 func LCSFits(a, b int) bool { return (int64(a)+1)*(int64(b)+1) <= LCSBytesMax/4 }
 
-// LCS returns a longest common subsequence of two strings, and its stretches from last to first. Long strings are NeedLong.
+// LCS returns a longest common subsequence of two strings, and its matches from last to first. For long strings it may set NeedLong instead.
 func (v *View) LCS(a, b []byte) (text []byte, matches []Match, err error) {
 	if !LCSFits(len(a), len(b)) {
 		return nil, nil, ErrLCSTooLarge
 	}
 	pairs := (int64(len(a)) + 1) * (int64(len(b)) + 1)
-	if pairs > lcsPairsQuick && !v.mayLoad {
+	if pairs > lcsQuickPairsMax && !v.mayLoad {
 		v.need |= NeedLong
 		return nil, nil, nil
 	}
-	v.Read(int(pairs) * lcsPairAs)
-	a, b = v.stay(a), v.stay(b)
+	v.ChargeRead(int(pairs) * lcsPairCostBytes)
+	a, b = v.stableBytes(a), v.stableBytes(b)
 	v.Unlocked(func() { text, matches = longestCommon(a, b) })
 	return text, matches, nil
 }
 
-// longestCommon fills the same table of lengths as Redis, row by row. But of each cell it keeps only one bit, which the way back needs:
-// whether to drop a's character. So it chooses as Redis does among equally long results, with a 32nd of the memory.
+// longestCommon fills the same table of lengths as Redis, row by row. For each cell it keeps only the bit that backtracking needs: whether to drop a's character. So it chooses the same result as Redis among equally long ones, with 1/32 of the memory.
 func longestCommon(a, b []byte) ([]byte, []Match) {
-	row := make([]uint32, len(b)+1) // lengths for the present prefix of a and every prefix of b
+	row := make([]uint32, len(b)+1) // lengths for the current prefix of a and every prefix of b
 	dropA := make([]uint64, (len(a)*len(b)+63)/64)
 	for i := range a {
 		diagonal := uint32(0)
@@ -64,11 +63,11 @@ func longestCommon(a, b []byte) ([]byte, []Match) {
 			diagonal = above
 		}
 	}
-	return wayBack(a, b, dropA, int(row[len(b)]))
+	return backtrack(a, b, dropA, int(row[len(b)]))
 }
 
-// wayBack walks from the ends of both strings to the start and collects what they share.
-func wayBack(a, b []byte, dropA []uint64, length int) ([]byte, []Match) {
+// backtrack walks from the ends of both strings to the start and collects what they share.
+func backtrack(a, b []byte, dropA []uint64, length int) ([]byte, []Match) {
 	text := make([]byte, length)
 	var matches []Match
 	open := false // the last match continues to the left

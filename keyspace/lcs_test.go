@@ -61,19 +61,19 @@ func BenchmarkLongestCommon(b *testing.B) {
 	}
 }
 
-// TestLCSApart: other goroutines get the lock while strings are compared.
-func TestLCSApart(t *testing.T) {
+// TestLCSReleasesLock: other goroutines get the lock while strings are compared.
+func TestLCSReleasesLock(t *testing.T) {
 	r := newRig(t, 1)
 	r.apply(1000, func(tx *Tx) { tx.Set([]byte("k"), []byte("abcd")) })
 	r.store.RLock()
 	defer r.store.RUnlock()
 	v := r.space.View(0, 1000, 1000, true)
-	v.Pauses = true
+	v.MayPause = true
 	a, _, _ := v.String([]byte("k"))
-	turn := r.applierWaits()
+	writerDone := r.applierWaits()
 	text, _, err := v.LCS(a, []byte("xbxd"))
 	select {
-	case <-turn:
+	case <-writerDone:
 	default:
 		t.Error("nobody else had a turn")
 	}

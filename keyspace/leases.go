@@ -44,20 +44,19 @@ func (tx *Tx) Grant(id uint64, ttl int64) (uint64, error) {
 	if id == 0 || tx.HasLease(id) {
 		return 0, ErrLeaseExists
 	}
-	tx.putLease(id, ttl, tx.counted+ttl)
+	tx.putLease(id, ttl, tx.ttlBase+ttl)
 	tx.undo = append(tx.undo, func() { tx.space.Leases.Delete(id) })
 	return id, nil
 }
 
-// KeepAlive gives a lease its full time to live again and returns that time. It also works for a lease past its deadline that is not revoked
-// yet.
+// KeepAlive resets a lease to its full TTL and returns that TTL. It also works for a lease whose deadline has passed but that is not revoked yet.
 func (tx *Tx) KeepAlive(id uint64) (ttl int64, err error) {
 	l := tx.space.Leases.Lookup(id)
 	if l == nil {
 		return 0, ErrNoLease
 	}
 	deadline := l.Deadline
-	tx.putLease(id, l.TTL, tx.counted+l.TTL)
+	tx.putLease(id, l.TTL, tx.ttlBase+l.TTL)
 	tx.undo = append(tx.undo, func() { tx.space.Leases.Put(id, l.TTL, deadline) })
 	return l.TTL, nil
 }
@@ -71,12 +70,9 @@ func (tx *Tx) Revoke(id uint64) (keys int, err error) {
 	return tx.revoke(l, ClassGeneric, "del"), nil
 }
 
-// RevokeDue revokes the lease if it is past its deadline. If a KeepAlive came first, it does nothing.
+// RevokeDue revokes the lease if its deadline has passed. If a KeepAlive came first, it does nothing.
 //
-// A lease ends in no other way, although keys of a due lease could be hidden from readers at once, like keys with deadlines of their own.
-// While there is no leader, no client can keep a lease alive. So a new leader first gives all leases their full time again, as in etcd, and
-// keys that readers had found gone would come back. Therefore leases and their keys exist for everybody until the leader revokes the lease,
-// soon after its deadline.
+// This is the only way in which a lease expires. Its keys could be hidden from readers as soon as the deadline passes, like keys with their own deadlines. But no client can renew a lease while there is no leader, so a new leader first resets all leases to their full TTL, as in etcd, and keys that readers had found missing would reappear. Therefore a lease and its keys stay visible until the leader revokes the lease, soon after its deadline.
 func (tx *Tx) RevokeDue(id uint64) {
 	if l := tx.space.Leases.Lookup(id); l != nil && l.Deadline <= tx.now {
 		tx.space.Expired += uint64(tx.revoke(l, ClassExpired, "expired"))
@@ -106,7 +102,7 @@ func (tx *Tx) Detach(key []byte) bool {
 	return ok && it.Lease != 0 && tx.Persist(key)
 }
 
-// LeaseKeys returns the names of the keys of a lease, in no order that is the same on all members. They are valid until the next change.
+// LeaseKeys returns the names of the keys of a lease. Their order may differ between members. They are valid until the next change.
 func (tx *Tx) LeaseKeys(id uint64) []LeaseKey { return tx.space.attached(id) }
 
 // LiveLeaseKeys is LeaseKeys with the numbers of their databases, and without the keys of
@@ -129,13 +125,13 @@ func (tx *Tx) LiveLeaseKeys(id uint64) []LeaseKey {
 
 // HasLease reports whether the lease exists.
 func (tx *Tx) HasLease(id uint64) bool {
-	if tx.space.fork != nil {
-		panic(mvcc.ErrNoFork)
+	if tx.space.scratch != nil {
+		panic(mvcc.ErrNeedsRealStore)
 	}
 	return tx.space.Leases.Lookup(id) != nil
 }
 
-// putLease writes the lease to the table and to its row. The caller notes how to undo the change of the table.
+// putLease writes the lease to the table and to its row. The caller registers the undo for the change of the table.
 func (tx *Tx) putLease(id uint64, ttl, deadline int64) {
 	var row [leaseRowMax]byte
 	tx.space.Leases.Put(id, ttl, deadline)
@@ -150,7 +146,7 @@ func (tx *Tx) revoke(l *lease.Lease, class Class, event string) (keys int) {
 		return cmp.Or(cmp.Compare(a.keyspace, b.keyspace), bytes.Compare(a.Key, b.Key))
 	})
 	for _, k := range attached {
-		tx.notifyOf(k.keyspace, class, event, k.Key)
+		tx.notifyKeyspace(k.keyspace, class, event, k.Key)
 		tx.mv.Delete(k.keyspace, k.Key)
 	}
 	id, ttl, deadline := l.ID, l.TTL, l.Deadline
@@ -187,7 +183,7 @@ func (v *View) Leases() []uint64 { return v.space.Leases.IDs() }
 // LeaseKeys returns the keys attached to a shared lease, by number of database and key. It must not run on the event loop, since there may be
 // many.
 func (v *View) LeaseKeys(id uint64) []LeaseKey {
-	if v.Long(math.MaxInt) {
+	if v.DeferLongRead(math.MaxInt) {
 		return nil
 	}
 	numbers := map[mvcc.Keyspace]uint32{}
@@ -195,10 +191,10 @@ func (v *View) LeaseKeys(id uint64) []LeaseKey {
 		numbers[b.Keyspace] = b.Database
 	}
 	keys := v.space.attached(id)
-	v.searchKeys()
-	v.work.more(len(keys) * stepsOfSort)
+	v.grantKeyScan()
+	v.work.chargeBudgeted(len(keys) * stepsPerSortedItem)
 	for i := range keys {
-		keys[i].Key, keys[i].DB = v.stay(keys[i].Key), numbers[keys[i].keyspace]
+		keys[i].Key, keys[i].DB = v.stableBytes(keys[i].Key), numbers[keys[i].keyspace]
 	}
 	v.Unlocked(func() {
 		slices.SortFunc(keys, func(a, b LeaseKey) int {

@@ -6,16 +6,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Each item of a list has a place: a number, followed by a fraction that is almost always empty. Pushes continue the numbers at either end, so
-// neighbours are usually one apart. An inserted item gets a number between those of its neighbours, or a fraction if there is no such number.
+// Each item of a list has a position: a number, followed by a fraction that is almost always empty. Pushes continue the numbers at either end, so neighbors are usually one apart. An inserted item gets a number between those of its neighbors, or a fraction if there is no such number.
 //
-//	RPUSH l a b c; LPUSH l z     z 99, a 100, b 101, c 102
-//	LINSERT l BEFORE c x         x 101 + ffc00000
+//	RPUSH l a b c; LPUSH l z           z 99, a 100, b 101, c 102
+//	LINSERT l BEFORE c x               x 101 + ffc00000
 //	LREM l 0 a; LINSERT l BEFORE b y   y 100
 //
-// An item that is moved or overwritten keeps the record of no other: LSET is one change, and LTRIM one for each item that
-// goes, or one for all of many: see popMany.
-const listMiddle = 1 << 63 // the place of a list's first item
+// Moving or overwriting an item does not affect the records of other items: LSET is one change, and LTRIM is one change for each removed item, or a single change for many: see popMany.
+const listMiddle = 1 << 63 // the position of a list's first item
 
 // End is one end of a list.
 type End uint8
@@ -25,7 +23,7 @@ const (
 	Right
 )
 
-// List is the list at a key, for changes.
+// List is a handle for changing the list at a key.
 type List struct{ elements }
 
 // List returns the list at key, which may be absent; ErrWrongType if it is another type.
@@ -39,21 +37,21 @@ func (tx *Tx) NewList(key []byte) List { return List{tx.newElements(key, mvcc.Li
 
 // Push adds items at an end, one after the other, and returns the new length.
 func (l *List) Push(end End, items ...[]byte) int {
-	place := uint64(listMiddle)
+	pos := uint64(listMiddle)
 	e, some := l.peek(end)
 	if some && end == Left {
-		place = e.Major - 1
+		pos = e.Major - 1
 	} else if some {
-		place = e.Major + 1
+		pos = e.Major + 1
 	}
 	for _, item := range items {
 		if !l.live {
-			l.make(HintCompact)
+			l.create(HintCompact)
 		}
-		l.tx.takeElement(len(item))
-		l.tx.mv.Push(&l.it, end == Right, mvcc.Element{Major: place, Value: item})
-		if place++; end == Left {
-			place -= 2
+		l.tx.chargeLongElement(len(item))
+		l.tx.mv.Push(&l.it, end == Right, mvcc.Element{Major: pos, Value: item})
+		if pos++; end == Left {
+			pos -= 2
 		}
 	}
 	return l.Len()
@@ -81,7 +79,7 @@ func (l *List) Pop(end End) ([]byte, bool) {
 	case 1:
 		e, _ := l.peek(end)
 		item := append([]byte{}, l.value(&e)...)
-		l.end()
+		l.deleteKey()
 		return item, true
 	}
 	e := l.tx.mv.Pop(&l.it, end == Right)
@@ -93,7 +91,7 @@ func (l *List) Drop(end End) {
 	switch l.Len() {
 	case 0:
 	case 1:
-		l.end()
+		l.deleteKey()
 	default:
 		l.tx.mv.Pop(&l.it, end == Right)
 	}
@@ -103,13 +101,13 @@ func (l *List) Drop(end End) {
 // empty.
 func (l *List) Rotate(from, to End) {
 	e, _ := l.peek(from)
-	place, name, item := e.Major, append([]byte(nil), e.Name...), append([]byte{}, l.value(&e)...)
+	pos, name, item := e.Major, append([]byte(nil), e.Name...), append([]byte{}, l.value(&e)...)
 	if from == to || l.Len() < 2 { // the item stays in place, but counts as written for clients that WATCH the key, as in Redis
-		l.put(mvcc.Element{Major: place, Name: name, Value: item})
+		l.put(mvcc.Element{Major: pos, Name: name, Value: item})
 		return
 	}
 	l.Push(to, item)
-	l.remove(mvcc.Element{Major: place, Name: name})
+	l.remove(mvcc.Element{Major: pos, Name: name})
 }
 
 // AtEnd returns copies of the last n items at an end, or of all if there are fewer, in the list's order.
@@ -122,8 +120,8 @@ func (l *List) AtEnd(end End, n int) [][]byte {
 	if end == Right {
 		from = l.Len() - cap(items)
 	}
-	l.searched().Ascend(from, func(e *mvcc.Element) bool {
-		l.tx.work.more(stepsOfSort + e.Len()/bytesOfStep) // it is copied, and is part of the reply
+	l.collectionForScan().Ascend(from, func(e *mvcc.Element) bool {
+		l.tx.work.chargeBudgeted(stepsPerSortedItem + e.Len()/bytesPerStep) // it is copied, and is part of the reply
 		items = append(items, append([]byte{}, l.value(e)...))
 		return len(items) < cap(items)
 	})
@@ -144,7 +142,7 @@ func (l *List) Set(index int64, item []byte) bool {
 	if !ok {
 		return false
 	}
-	e, _ := l.now().At(i)
+	e, _ := l.collection().At(i)
 	l.put(mvcc.Element{Major: e.Major, Name: e.Name, Value: item})
 	return true
 }
@@ -155,9 +153,9 @@ func (l *List) Insert(before bool, pivot, item []byte) bool {
 		return false
 	}
 	rank, found := -1, false
-	l.searched().Ascend(0, func(e *mvcc.Element) bool {
+	l.collectionForScan().Ascend(0, func(e *mvcc.Element) bool {
 		rank++
-		found = l.is(e, pivot)
+		found = l.itemEquals(e, pivot)
 		return !found
 	})
 	if !found {
@@ -172,31 +170,31 @@ func (l *List) Insert(before bool, pivot, item []byte) bool {
 
 // insertAt inserts item at that rank of a list that is not empty.
 func (l *List) insertAt(rank int, item []byte) {
-	place := l.between(rank)
-	if len(place.Name) > fractionMax {
-		l.makeRoom(rank)
-		place = l.between(rank)
+	pos := l.positionForRank(rank)
+	if len(pos.Name) > fractionMax {
+		l.rebalance(rank)
+		pos = l.positionForRank(rank)
 	}
-	place.Value = item
-	l.put(place)
+	pos.Value = item
+	l.put(pos)
 }
 
-// is reports whether an element has that value. It reads the disk only if the lengths are equal.
-func (l *List) is(e *mvcc.Element, item []byte) bool {
-	l.tx.work.walk(1)
+// itemEquals reports whether an element has that value. It reads the disk only if the lengths are equal.
+func (l *List) itemEquals(e *mvcc.Element, item []byte) bool {
+	l.tx.work.chargeWalk(1)
 	if e.Len() != len(item) {
 		return false
 	}
-	l.tx.work.read(len(item))
-	if len(item) >= coldLeast {
-		l.tx.work.budget.mayLoad(l.Len(), len(item))
+	l.tx.work.chargeRead(len(item))
+	if len(item) >= coldValueMin {
+		l.tx.work.budget.chargeColdLoad(l.Len(), len(item))
 	}
 	return string(l.value(e)) == string(item)
 }
 
-// between returns a place for a new item of that rank.
-func (l *List) between(rank int) mvcc.Element {
-	c := l.now()
+// positionForRank returns a position for a new item of that rank.
+func (l *List) positionForRank(rank int) mvcc.Element {
+	c := l.collection()
 	left, hasLeft := c.At(rank - 1)
 	right, hasRight := c.At(rank)
 	switch {
@@ -207,17 +205,16 @@ func (l *List) between(rank int) mvcc.Element {
 	case right.Major-left.Major > 1:
 		return mvcc.Element{Major: left.Major + 1}
 	case right.Major-left.Major == 1:
-		right.Name = nil // everything that begins with left's number is in front of it
+		right.Name = nil // every position that starts with left's number is before right
 	}
-	return mvcc.Element{Major: left.Major, Name: fraction(left.Name, right.Name, nearLeft(&left, &right))}
+	return mvcc.Element{Major: left.Major, Name: fraction(left.Name, right.Name, insertsNearLeft(&left, &right))}
 }
 
-// nearLeft reports whether a new item goes close to its left neighbour, so that there is room on its right for the next one. It chooses the
-// neighbour that was written last. That works if items are inserted beside the same pivot, and if each is inserted beside the one before:
+// insertsNearLeft reports whether a new item goes close to its left neighbor, which leaves space on its right for the next one. It chooses the neighbor that was written last. That works both when items are inserted next to the same pivot, and when each is inserted next to the previous one:
 //
 //	BEFORE p a, BEFORE p b    a b . . . . p
 //	BEFORE p a, BEFORE a b    . . . . b a p
-func nearLeft(left, right *mvcc.Element) bool {
+func insertsNearLeft(left, right *mvcc.Element) bool {
 	return left.Main > right.Main || left.Main == right.Main && left.Sub > right.Sub
 }
 
@@ -227,25 +224,25 @@ func (l *List) Remove(count int64, item []byte) (removed int) {
 	if !l.live {
 		return 0
 	}
-	type place struct {
+	type position struct {
 		major    uint64
 		fraction string
 	}
-	var found []place
+	var found []position
 	limit := max(count, -count)
 	if count == math.MinInt64 {
 		limit = math.MaxInt64
 	}
 	collect := func(e *mvcc.Element) bool {
-		if l.is(e, item) {
-			found = grown(found, place{e.Major, string(e.Name)})
+		if l.itemEquals(e, item) {
+			found = appendYielding(found, position{e.Major, string(e.Name)})
 		}
 		return count == 0 || int64(len(found)) < limit
 	}
 	if count < 0 {
-		l.searched().Descend(l.Len()-1, collect)
+		l.collectionForScan().Descend(l.Len()-1, collect)
 	} else {
-		l.searched().Ascend(0, collect)
+		l.collectionForScan().Ascend(0, collect)
 	}
 	l.Reserve(len(found))
 	for _, at := range found {
@@ -262,7 +259,7 @@ func (l *List) Trim(start, stop int64) {
 	case n == 0:
 		return
 	case !ok:
-		l.end()
+		l.deleteKey()
 		return
 	}
 	l.popMany(n-1-to, true)

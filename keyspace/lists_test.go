@@ -49,12 +49,12 @@ func (r *rig) pushed(n int) {
 	})
 }
 
-// listModel is a list beside a plain slice. Items are different numbers, except a few that LREM removes.
+// listModel compares a list with a plain slice. Items are distinct numbers, except a few that LREM removes.
 type listModel struct {
 	rand *rand.Rand
 	want []string
 	next int
-	last string // the item inserted last; the next one mostly goes beside it
+	last string // the item inserted last; the next one usually goes next to it
 }
 
 func (m *listModel) step(l *List) {
@@ -91,7 +91,7 @@ func (m *listModel) insert(l *List, item string) {
 	m.want, m.last = slices.Insert(m.want, at, item), item
 }
 
-// TestListModel: wherever items are inserted, the order is that of a slice. That also holds for the past, and after a start.
+// TestListModel: wherever items are inserted, the order is that of a slice. That also holds at old revisions, and after a restart.
 func TestListModel(t *testing.T) {
 	seeds := uint64(3)
 	if testing.Short() { // with the race detector, which makes a seed take 14 s
@@ -101,20 +101,20 @@ func TestListModel(t *testing.T) {
 		r := newRig(t, seed)
 		r.pushed(700)
 		m := &listModel{rand: rand.New(rand.NewPCG(seed, 9)), want: r.itemsAt(r.store.Revision()), next: 1000}
-		past, most := map[uint64][]string{}, 0
+		history, maxChanges := map[uint64][]string{}, 0
 		for range 100 {
-			most = max(most, r.change(func(l *List) {
+			maxChanges = max(maxChanges, r.change(func(l *List) {
 				for range 20 {
 					m.step(l)
 				}
 			}))
-			past[r.store.Revision()] = slices.Clone(m.want)
+			history[r.store.Revision()] = slices.Clone(m.want)
 		}
-		if most < 100 {
-			t.Errorf("seed %d: at most %d changes of 20 commands: no items had to move", seed, most)
+		if maxChanges < 100 {
+			t.Errorf("seed %d: at most %d changes of 20 commands: no items had to move", seed, maxChanges)
 		}
 		r.restart()
-		for rev, want := range past {
+		for rev, want := range history {
 			if got := r.itemsAt(rev); !slices.Equal(got, want) {
 				t.Fatalf("seed %d: at %d the list is\n%s, want\n%s", seed, rev, got, want)
 			}
@@ -126,29 +126,29 @@ func TestListModel(t *testing.T) {
 func TestInsertMovesFew(t *testing.T) {
 	sides := rand.New(rand.NewPCG(1, 1))
 	for _, c := range []struct {
-		name   string
-		before func() bool
-		most   int // changes by one insert
+		name       string
+		before     func() bool
+		maxChanges int // changes by one insert
 	}{
 		{"before the last", func() bool { return true }, 1},
 		{"behind the last", func() bool { return false }, 1},
-		{"on either side of the last", func() bool { return sides.IntN(2) == 0 }, 1 + 2*2*roomSide},
+		{"on either side of the last", func() bool { return sides.IntN(2) == 0 }, 1 + 2*2*rebalanceRadius},
 	} {
 		r := newRig(t, 1)
 		r.pushed(20_000)
 		pivot := []byte("600")
 		for i := range 1000 {
 			item := fmt.Appendf(nil, "new%d", i)
-			if n := r.change(func(l *List) { l.Insert(c.before(), pivot, item) }); n > c.most {
-				t.Fatalf("item %d inserted %s makes %d changes, want at most %d", i, c.name, n, c.most)
+			if n := r.change(func(l *List) { l.Insert(c.before(), pivot, item) }); n > c.maxChanges {
+				t.Fatalf("item %d inserted %s makes %d changes, want at most %d", i, c.name, n, c.maxChanges)
 			}
 			pivot = item
 		}
 	}
 }
 
-// TestMakeRoomWidens: if the nearest items have no room, more of them move, but no more than necessary.
-func TestMakeRoomWidens(t *testing.T) {
+// TestRebalanceWidens: if there is no space among the nearest items, more of them move, but no more than necessary.
+func TestRebalanceWidens(t *testing.T) {
 	r := newRig(t, 1)
 	r.pushed(6000)
 	crowd := make([]byte, fractionMax)
@@ -160,28 +160,28 @@ func TestMakeRoomWidens(t *testing.T) {
 	})
 	want := slices.Insert(r.itemsAt(r.store.Revision()), 3750, "new")
 	n := r.change(func(l *List) { l.insertAt(3750, []byte("new")) })
-	if most := 1 + 2*2*4*roomSide; n != most {
-		t.Errorf("%d changes, want %d", n, most)
+	if maxChanges := 1 + 2*2*4*rebalanceRadius; n != maxChanges {
+		t.Errorf("%d changes, want %d", n, maxChanges)
 	}
 	if got := r.itemsAt(r.store.Revision()); !slices.Equal(got, want) {
 		t.Errorf("the list is\n%s, want\n%s", got, want)
 	}
 }
 
-// TestSpread: places are in order, lie between the two given ones, and have no trailing zeros.
+// TestSpread: positions are in order, lie between the two given ones, and have no trailing zeros.
 func TestSpread(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
-	place := func() mvcc.Element {
+	pos := func() mvcc.Element {
 		e := mvcc.Element{Major: listMiddle + rnd.Uint64N(3)}
 		for range rnd.IntN(4) {
 			e.Name = binary.BigEndian.AppendUint32(e.Name, []uint32{0, 1, 2, 1<<32 - 1, rnd.Uint32()}[rnd.IntN(5)])
 		}
-		e.Name = trimmed(e.Name)
+		e.Name = trimZeroDigits(e.Name)
 		return e
 	}
 	for range 20_000 {
-		low, high := place(), place()
-		if comparePlaces(low, high) >= 0 {
+		low, high := pos(), pos()
+		if comparePositions(low, high) >= 0 {
 			continue
 		}
 		n := 1 + rnd.IntN(9)
@@ -190,7 +190,7 @@ func TestSpread(t *testing.T) {
 			t.Fatalf("%d places between %x and %x, want %d", len(list)-2, low, high, n)
 		}
 		for i := range list[1:] {
-			if comparePlaces(list[i], list[i+1]) >= 0 || len(trimmed(list[i].Name)) != len(list[i].Name) {
+			if comparePositions(list[i], list[i+1]) >= 0 || len(trimZeroDigits(list[i].Name)) != len(list[i].Name) {
 				t.Fatalf("%d places between %x and %x: %x", n, low, high, list)
 			}
 		}
@@ -200,7 +200,7 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-func comparePlaces(a, b mvcc.Element) int {
+func comparePositions(a, b mvcc.Element) int {
 	if a.Major != b.Major {
 		return int(int64(a.Major - b.Major))
 	}

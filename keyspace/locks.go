@@ -8,20 +8,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A background request that depends on a whole database cannot name its keys in its result. It
-// locks the database instead. The lock is optimistic: apply refuses no write for it, but the first
-// change of the database breaks it, and the result is accepted only while the lock is intact. Nodes
-// help by delaying the writes of their clients: see package large.
+// A background request that depends on a whole database cannot list the keys that it read in its result. It locks the database instead. The lock is optimistic: apply refuses no write because of it, but the first change to the database breaks it, and the result is accepted only while the lock is intact. Nodes help by delaying the writes of their clients: see package large.
 //
-// In a cache, keys expire all the time. So time stands still in a locked database, for readers too.
-// Otherwise a reader could see a key expire whose time to live the result then extends.
+// In a cache, keys expire all the time. So time is frozen in a locked database, for readers too. Otherwise a reader could see a key expire whose TTL the result then extends.
 //
-// Locks are part of the state, since all members must agree on whether a result is accepted.
+// Locks are part of the replicated state, because all members must agree on whether a result is accepted.
 
-// lockLife is for how many milliseconds a lock lasts after the last entry of its job.
-const lockLife = 5000
+// lockTTL is how many milliseconds a lock lasts after the last log entry of its job.
+const lockTTL = 5000
 
-// locksRow is the m row with the locks: locksFormat, and the fields of each lock as varints.
+// locksRow is the metadata row that holds the locks: locksFormat, and then the fields of each lock as varints.
 const (
 	locksRow    = "locks"
 	locksFormat = 1
@@ -30,7 +26,7 @@ const (
 type databaseLock struct {
 	job      uint64
 	db       uint32 // or mvcc.AllDatabases
-	since    int64  // the log time at which the database stands still
+	frozenAt int64  // the log time at which the database was frozen
 	deadline int64
 }
 
@@ -46,7 +42,7 @@ func (tx *Tx) LockDatabase(job uint64, db uint32) bool {
 	if slices.ContainsFunc(s.locks, func(l databaseLock) bool { return l.covers(db) }) {
 		return false
 	}
-	s.locks = append(s.locks, databaseLock{job, db, tx.now, tx.counted + lockLife})
+	s.locks = append(s.locks, databaseLock{job, db, tx.now, tx.ttlBase + lockTTL})
 	tx.saveLocks()
 	return true
 }
@@ -54,18 +50,18 @@ func (tx *Tx) LockDatabase(job uint64, db uint32) bool {
 // RenewLock extends the lock of a job, if it has one that is intact.
 func (tx *Tx) RenewLock(job uint64) {
 	if l := tx.space.lockOf(job, tx.now); l != nil {
-		l.deadline = tx.counted + lockLife
+		l.deadline = tx.ttlBase + lockTTL
 		tx.saveLocks()
 	}
 }
 
-// Unlock ends the lock of a job.
+// Unlock releases the lock of a job.
 func (tx *Tx) Unlock(job uint64) { tx.dropLocks(func(l *databaseLock) bool { return l.job == job }) }
 
-// BreakLocks ends all locks.
+// BreakLocks drops all locks.
 func (tx *Tx) BreakLocks() { tx.dropLocks(func(*databaseLock) bool { return true }) }
 
-// breakLocksBy ends the locks of the databases that have changes, and those that have timed out.
+// breakLocksBy drops the locks on the databases that have changes, and the locks that have timed out.
 func (tx *Tx) breakLocksBy(changes []mvcc.Change) {
 	tx.dropLocks(func(l *databaseLock) bool {
 		all, ks := l.db == mvcc.AllDatabases, mvcc.Keyspace(0)
@@ -74,7 +70,7 @@ func (tx *Tx) breakLocksBy(changes []mvcc.Change) {
 		}
 		for i := range changes {
 			c := &changes[i]
-			if c.Keyspace != mvcc.DraftSpace && (all || c.Keyspace == ks) {
+			if c.Keyspace != mvcc.StagingSpace && (all || c.Keyspace == ks) {
 				return true
 			}
 		}
@@ -103,8 +99,8 @@ func (s *Space) lockOf(job uint64, now int64) *databaseLock {
 // That is now itself unless the database is locked. It needs the store's read lock.
 func (s *Space) TimeIn(db uint32, now int64) int64 {
 	for i := range s.locks {
-		if l := &s.locks[i]; l.covers(db) && now < l.deadline && db != mvcc.DraftDatabase {
-			return min(l.since, now)
+		if l := &s.locks[i]; l.covers(db) && now < l.deadline && db != mvcc.StagingDatabase {
+			return min(l.frozenAt, now)
 		}
 	}
 	return now
@@ -132,7 +128,7 @@ func (tx *Tx) saveLocks() {
 	}
 	row := []byte{locksFormat}
 	for _, l := range tx.space.locks {
-		for _, n := range []uint64{l.job, uint64(l.db), uint64(l.since), uint64(l.deadline)} {
+		for _, n := range []uint64{l.job, uint64(l.db), uint64(l.frozenAt), uint64(l.deadline)} {
 			row = binary.AppendUvarint(row, n)
 		}
 	}
@@ -157,6 +153,6 @@ func (s *Space) loadLocks() {
 		return n
 	}
 	for len(rest) > 0 {
-		s.locks = append(s.locks, databaseLock{job: next(), db: uint32(next()), since: int64(next()), deadline: int64(next())})
+		s.locks = append(s.locks, databaseLock{job: next(), db: uint32(next()), frozenAt: int64(next()), deadline: int64(next())})
 	}
 }

@@ -1,10 +1,8 @@
 package keyspace
 
-// When a read looks a key up, that counts as a hit or a miss, and a miss raises the event keymiss. In Redis this includes reads in commands
-// that write as well, such as the sources of SUNIONSTORE and the old value of SET GET, but not look-ups of keys to be changed. Hits and misses
-// stay even if the command then fails and its changes are undone.
+// When a read looks up a key, that counts as a hit or a miss, and a miss raises the event keymiss. In Redis this includes reads in commands that also write, such as the sources of SUNIONSTORE and the old value of SET GET, but not lookups of keys to be changed. Hits and misses still count if the command then fails and is rolled back.
 
-// Lookups counts the present keys that were looked up: those that existed, and those that did not.
+// Lookups counts lookups in the current state: of keys that existed, and of keys that did not.
 type Lookups struct{ Hits, Misses uint64 }
 
 func (l *Lookups) add(found bool) {
@@ -15,39 +13,39 @@ func (l *Lookups) add(found bool) {
 	}
 }
 
-// TakeLookups returns the look-ups since its last call. It returns nothing if the view's answers will be discarded.
+// TakeLookups returns the lookups since its last call. It returns nothing if the view's results will be discarded.
 func (v *View) TakeLookups() Lookups {
 	l := v.lookups
 	v.lookups = Lookups{}
-	if v.need != 0 || v.past {
+	if v.need != 0 || v.historical {
 		return Lookups{}
 	}
 	return l
 }
 
-// Lookups returns the look-ups of the request's reads.
+// Lookups returns the hits and misses of the request's reads.
 func (tx *Tx) Lookups() Lookups { return tx.lookups }
 
-// Looked notes that the request has looked a key up as a read does, and whether it existed.
-func (tx *Tx) Looked(key []byte, found bool) {
+// CountLookup records a lookup by a read, and whether the key existed.
+func (tx *Tx) CountLookup(key []byte, found bool) {
 	tx.lookups.add(found)
 	if !found {
 		tx.Notify(ClassMiss, missEvent, key)
 	}
 }
 
-// ReadView is View for reads, whose look-ups count.
+// ReadView is like View, but its lookups count as hits and misses.
 func (tx *Tx) ReadView() View {
 	v := tx.View()
-	v.tally = &tx.lookups
-	v.TellMisses(tx.space.hearing, true)
+	v.lookupCounter = &tx.lookups
+	v.NotifyMisses(tx.space.hasSubscribers, true)
 	return v
 }
 
-// ReadString is String for reads, whose look-ups count.
+// ReadString is like String, but its lookup counts as a hit or a miss.
 func (tx *Tx) ReadString(key []byte) (value []byte, ok bool, err error) {
 	it, ok, err := tx.str(key)
-	tx.Looked(key, ok || err != nil)
+	tx.CountLookup(key, ok || err != nil)
 	if !ok {
 		return nil, false, err
 	}

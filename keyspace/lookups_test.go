@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// TestMissesLast: the misses of a command are counted and raise events, even if it fails and its changes are undone. The misses of an entry
+// TestMissesSurviveRollback: the misses of a command are counted and raise events, even if it fails and its changes are undone. The misses of an entry
 // that is abandoned do not.
-func TestMissesLast(t *testing.T) {
+func TestMissesSurviveRollback(t *testing.T) {
 	s := newRig(t, 1).space
-	s.classes = parseClasses("KEAm")
+	s.notifyClasses = parseClasses("KEAm")
 	b := s.Store.Begin()
 	s.Store.Lock()
 	defer s.Store.Unlock()
-	s.Hear(true)
+	s.SetHasSubscribers(true)
 	tx := s.Begin(b, 1, 1)
 	tx.Set([]byte("a"), nil)
 	mark := tx.Mark()
@@ -24,13 +24,13 @@ func TestMissesLast(t *testing.T) {
 	view := tx.ReadView()
 	view.Lookup([]byte("d"))
 	view.Lookup([]byte("a"))
-	view.Glance([]byte("e"))
+	view.FindUncounted([]byte("e"))
 	tx.Rollback(mark)
 	if l := tx.Lookups(); l != (Lookups{Hits: 1, Misses: 2}) {
 		t.Errorf("%+v, want 1 hit and 2 misses", l)
 	}
 	got := ""
-	for _, m := range s.news.list {
+	for _, m := range s.messages.list {
 		got += fmt.Sprintf("%s=%s ", m.Channel, m.Payload)
 	}
 	want := "__keyspace@0__:a=set __keyevent@0__:set=a " +
@@ -39,7 +39,7 @@ func TestMissesLast(t *testing.T) {
 		t.Errorf("said %q, want %q", got, want)
 	}
 	tx.Abort()
-	if n := len(s.news.list); n > 0 {
+	if n := len(s.messages.list); n > 0 {
 		t.Errorf("%d messages of a request that was given up", n)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 const modelDatabases = 3
 
-// The model is maps of keys with deadlines. Ended keys are removed before anything reads it.
+// The model is maps of keys with deadlines. Expired keys are removed before anything reads it.
 type model struct {
 	dbs    [modelDatabases]map[string]modelKey
 	leases map[uint64]modelLease
@@ -75,7 +75,7 @@ func (m *model) end(k modelKey) int64 {
 	return k.deadline
 }
 
-// rig is a Space beside its model.
+// rig holds a Space and its model.
 type rig struct {
 	t     *testing.T
 	rand  *rand.Rand
@@ -157,28 +157,28 @@ func (r *rig) keyOp(tx *Tx) (name, got, want string) {
 	m, db := r.model, r.db()
 	tx.Select(db)
 	keys, k, dest := m.dbs[db], r.key(), r.key()
-	old, there := keys[k]
+	old, exists := keys[k]
 	switch r.rand.IntN(8) {
 	case 0, 1:
 		return r.setOp(tx, db, k)
 	case 2:
 		delete(keys, k)
-		return fmt.Sprintf("%d> del %s", db, k), bit(tx.Delete([]byte(k))), bit(there)
+		return fmt.Sprintf("%d> del %s", db, k), bit(tx.Delete([]byte(k))), bit(exists)
 	case 3, 4:
 		return r.expireOp(tx, db, k)
 	case 5:
-		had := there && (old.deadline != 0 || old.lease != 0)
-		if had {
+		existed := exists && (old.deadline != 0 || old.lease != 0)
+		if existed {
 			keys[k] = modelKey{value: old.value}
 		}
-		return fmt.Sprintf("%d> persist %s", db, k), bit(tx.Persist([]byte(k))), bit(had)
+		return fmt.Sprintf("%d> persist %s", db, k), bit(tx.Persist([]byte(k))), bit(existed)
 	case 6:
 		ifAbsent := r.rand.IntN(3) == 0
 		name = fmt.Sprintf("%d> rename %s %s absent=%v", db, k, dest, ifAbsent)
 		got = answerBit(tx.Rename([]byte(k), []byte(dest), ifAbsent))
 		_, taken := keys[dest]
 		switch {
-		case !there:
+		case !exists:
 			return name, got, "no key"
 		case ifAbsent && taken:
 			return name, got, "0"
@@ -215,8 +215,8 @@ func (r *rig) expireOp(tx *Tx, db uint32, k string) (name, got, want string) {
 	}
 	name = fmt.Sprintf("%d> expire %s %d if=%d", db, k, deadline, when)
 	got = bit(tx.Expire([]byte(k), deadline, when))
-	old, there := r.model.dbs[db][k]
-	if !there {
+	old, exists := r.model.dbs[db][k]
+	if !exists {
 		return name, got, "0"
 	}
 	end := r.model.end(old)
@@ -233,7 +233,7 @@ func (r *rig) expireOp(tx *Tx, db uint32, k string) (name, got, want string) {
 // acrossOp does an operation that affects two databases.
 func (r *rig) acrossOp(tx *Tx, db uint32, k, dest string) (name, got, want string) {
 	m, to := r.model, r.db()
-	old, there := m.dbs[db][k]
+	old, exists := m.dbs[db][k]
 	switch r.rand.IntN(4) {
 	case 0:
 		name = fmt.Sprintf("%d> move %s %d", db, k, to)
@@ -242,7 +242,7 @@ func (r *rig) acrossOp(tx *Tx, db uint32, k, dest string) (name, got, want strin
 		switch {
 		case db == to:
 			return name, got, "same key"
-		case !there || taken:
+		case !exists || taken:
 			return name, got, "0"
 		}
 		delete(m.dbs[db], k)
@@ -256,7 +256,7 @@ func (r *rig) acrossOp(tx *Tx, db uint32, k, dest string) (name, got, want strin
 		switch {
 		case db == to && k == dest:
 			return name, got, "same key"
-		case !there || taken && !replace:
+		case !exists || taken && !replace:
 			return name, got, "0"
 		}
 		m.dbs[to][dest] = old
@@ -284,7 +284,7 @@ func (r *rig) leaseOp(tx *Tx) (name, got, want string) {
 	m, db, k, id := r.model, r.db(), r.key(), r.leaseID()
 	tx.Select(db)
 	l, granted := m.leases[id]
-	old, there := m.dbs[db][k]
+	old, exists := m.dbs[db][k]
 	none := func(yes string) string {
 		if !granted {
 			return "no lease"
@@ -311,7 +311,7 @@ func (r *rig) leaseOp(tx *Tx) (name, got, want string) {
 		return fmt.Sprintf("revoke %d", id), answer(keys, err), none(fmt.Sprint(m.revoke(id)))
 	case 4:
 		done, err := tx.Attach(id, []byte(k))
-		attach := there && granted && old.lease != id
+		attach := exists && granted && old.lease != id
 		if attach {
 			m.dbs[db][k] = modelKey{value: old.value, lease: id}
 		}
@@ -425,7 +425,7 @@ func (r *rig) checkLeases(v View, attached map[uint64][]string) {
 	}
 }
 
-// expireDue does the leader's chores until nothing is due.
+// expireDue does the leader's expiry work until nothing is due.
 func (r *rig) expireDue(b *mvcc.Batch) {
 	for {
 		due, leases := r.space.Due(r.model.now, 3), r.space.DueLeases(r.model.now, 2)
@@ -450,7 +450,7 @@ func (r *rig) expireDue(b *mvcc.Batch) {
 	}
 }
 
-// checkReopened compares the deadlines in memory with those that a start finds.
+// checkReopened compares the deadlines in memory with those found after a restart.
 func (r *rig) checkReopened() {
 	r.t.Helper()
 	fresh := Open(r.store)
@@ -461,8 +461,8 @@ func (r *rig) checkReopened() {
 
 func dump(s *Space) string {
 	var b strings.Builder
-	for _, ks := range slices.Sorted(maps.Keys(s.due.queues)) {
-		s.due.queues[ks].Due(1<<62, func(deadline int64, ref mvcc.Ref) bool {
+	for _, ks := range slices.Sorted(maps.Keys(s.keyDeadlines.queues)) {
+		s.keyDeadlines.queues[ks].Due(1<<62, func(deadline int64, ref mvcc.Ref) bool {
 			fmt.Fprintf(&b, "%d: %d %d\n", ks, deadline, ref)
 			return true
 		})
@@ -480,7 +480,7 @@ func TestModel(t *testing.T) {
 	}
 	for seed := range seeds {
 		r := newRig(t, seed)
-		past := map[uint64]*model{}
+		history := map[uint64]*model{}
 		for i := range 60 {
 			b := r.store.Begin()
 			r.store.Lock()
@@ -503,20 +503,20 @@ func TestModel(t *testing.T) {
 			r.store.RLock()
 			r.checkViews(func(db uint32) View {
 				v := r.space.View(db, now, now, true)
-				v.Pauses = true
+				v.MayPause = true
 				return v
 			})
 			r.store.RUnlock()
 			r.checkReopened()
 			if quiet {
-				past[r.store.Revision()] = r.model.clone()
+				history[r.store.Revision()] = r.model.clone()
 			}
 		}
-		r.checkPast(past)
+		r.checkHistory(history)
 		r.restart()
 		now := r.model.now
 		r.checkViews(func(db uint32) View { return r.space.View(db, now, now, true) })
-		r.checkPast(past)
+		r.checkHistory(history)
 	}
 }
 
@@ -534,10 +534,10 @@ func (r *rig) restart() {
 	r.space.Databases = modelDatabases
 }
 
-// checkPast: a view of an earlier revision shows the keys of that time, if nothing was due then.
-func (r *rig) checkPast(past map[uint64]*model) {
+// checkHistory: a view of an earlier revision shows the keys of that time, if nothing was due then.
+func (r *rig) checkHistory(history map[uint64]*model) {
 	r.t.Helper()
-	for _, rev := range slices.Sorted(maps.Keys(past)) {
+	for _, rev := range slices.Sorted(maps.Keys(history)) {
 		for db := range uint32(modelDatabases) {
 			v, err := r.space.At(db, rev)
 			if err != nil {
@@ -547,7 +547,7 @@ func (r *rig) checkPast(past map[uint64]*model) {
 			for _, key := range v.Keys([]byte("*")) {
 				keys = append(keys, string(key))
 			}
-			want := slices.Sorted(maps.Keys(past[rev].dbs[db]))
+			want := slices.Sorted(maps.Keys(history[rev].dbs[db]))
 			if !slices.Equal(keys, want) || v.Len() != len(want) {
 				r.fail("at %d: database %d held %q, want %q", rev, db, keys, want)
 			}

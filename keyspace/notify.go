@@ -51,23 +51,23 @@ const classLetters = "g$lshzxetdnmKE"
 // missEvent is the only event of ClassMiss.
 const missEvent = "keymiss"
 
-// Limits of the messages between two calls of TakeNews.
+// Limits of the messages between two calls of TakeMessages.
 const (
-	newsMax       = 1 << 20 // messages; further ones are lost, as they are for a subscriber that is too slow
-	newsBytesKeep = 64 << 10
+	messagesMax        = 1 << 20 // messages; further ones are lost, as they are for a subscriber that is too slow
+	messageBufferBytes = 64 << 10
 )
 
 // Message is a message for the subscribers of a channel.
 type Message struct {
 	Channel, Payload []byte
 	Sharded          bool // of SPUBLISH, for subscribers by SSUBSCRIBE
-	lasts            bool // stays even if the command is undone
+	survivesRollback bool // the message is sent even if the command is rolled back
 }
 
-// news holds the messages of requests that the server has not taken yet.
-type news struct {
+// messageQueue holds the messages of requests that the server has not taken yet.
+type messageQueue struct {
 	list  []Message
-	bytes []byte // the bytes of the messages, or only of the newest ones
+	bytes []byte // backing array of the messages, or only of the newest ones
 	lost  int
 }
 
@@ -89,33 +89,32 @@ func parseClasses(value string) (c Class) {
 	return c
 }
 
-// Hear says whether this node has any subscribers. If not, requests skip their messages; their changes stay the same. It needs the store's
-// lock.
-func (s *Space) Hear(listening bool) {
-	s.hearing = listening
+// SetHasSubscribers records whether this node has any subscribers. If it has none, requests skip their messages; their changes stay the same. It needs the store's lock.
+func (s *Space) SetHasSubscribers(hasSubscribers bool) {
+	s.hasSubscribers = hasSubscribers
 }
 
-// TakeNews returns the messages of the requests committed so far, in order, and how many were lost because there were too many. They belong to
+// TakeMessages returns the messages of the requests committed so far, in order, and how many were lost because there were too many. They belong to
 // the caller. Only the applier may call it, between requests.
-func (s *Space) TakeNews() (list []Message, lost int) {
-	list, lost = s.news.list, s.news.lost
-	s.news = news{}
+func (s *Space) TakeMessages() (list []Message, lost int) {
+	list, lost = s.messages.list, s.messages.lost
+	s.messages = messageQueue{}
 	return list, lost
 }
 
-// takeBack drops the messages of changes after the first before ones. Messages about missing keys stay.
-func (n *news) takeBack(before int) {
+// rollback drops the messages from index before on, except those about missing keys.
+func (n *messageQueue) rollback(before int) {
 	for i := min(before, len(n.list)); i < len(n.list); i++ {
-		if n.list[i].lasts {
+		if n.list[i].survivesRollback {
 			n.list[before] = n.list[i]
 			before++
 		}
 	}
-	n.cut(before)
+	n.truncate(before)
 }
 
-// cut drops all messages after the first before ones.
-func (n *news) cut(before int) {
+// truncate drops all messages from index before on.
+func (n *messageQueue) truncate(before int) {
 	if before < len(n.list) {
 		clear(n.list[before:])
 		n.list = n.list[:before]
@@ -124,21 +123,21 @@ func (n *news) cut(before int) {
 
 // Notify raises an event for a key in the selected database. It copies what it needs.
 func (tx *Tx) Notify(class Class, event string, key []byte) {
-	if tx.told&class != 0 {
+	if tx.notifyClasses&class != 0 {
 		tx.raise(tx.db, event, key)
 	}
 }
 
 // NotifyIn is Notify for a key of another database.
 func (tx *Tx) NotifyIn(db uint32, class Class, event string, key []byte) {
-	if tx.told&class != 0 {
+	if tx.notifyClasses&class != 0 {
 		tx.raise(db, event, key)
 	}
 }
 
-// notifyOf is Notify for callers that know only the keyspace. If no database is bound to that, it does nothing.
-func (tx *Tx) notifyOf(ks mvcc.Keyspace, class Class, event string, key []byte) {
-	if tx.told&class == 0 {
+// notifyKeyspace is Notify for callers that know only the keyspace. If no database is bound to that, it does nothing.
+func (tx *Tx) notifyKeyspace(ks mvcc.Keyspace, class Class, event string, key []byte) {
+	if tx.notifyClasses&class == 0 {
 		return
 	}
 	if ks == tx.ks {
@@ -155,11 +154,11 @@ func (tx *Tx) notifyOf(ks mvcc.Keyspace, class Class, event string, key []byte) 
 
 // raise is separate from Notify, so that the compiler can inline the comparison there.
 func (tx *Tx) raise(db uint32, event string, key []byte) {
-	tx.space.news.event(tx.told, db, event, key)
+	tx.space.messages.addEvent(tx.notifyClasses, db, event, key)
 }
 
-// event adds an event's messages for the channels selected in classes.
-func (n *news) event(classes Class, db uint32, event string, key []byte) {
+// addEvent adds an event's messages for the channels selected in classes.
+func (n *messageQueue) addEvent(classes Class, db uint32, event string, key []byte) {
 	before := len(n.list)
 	if classes&toKeyspace != 0 {
 		n.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyspace@", db), key...) },
@@ -171,7 +170,7 @@ func (n *news) event(classes Class, db uint32, event string, key []byte) {
 	}
 	if event == missEvent {
 		for i := range n.list[before:] {
-			n.list[before+i].lasts = true
+			n.list[before+i].survivesRollback = true
 		}
 	}
 }
@@ -180,19 +179,19 @@ func appendChannel(b []byte, kind string, db uint32) []byte {
 	return append(strconv.AppendUint(append(b, kind...), uint64(db), 10), "__:"...)
 }
 
-// TellMisses makes the view raise events for keys that reads do not find, for the subscribers of the node that answers. In a request they join
+// NotifyMisses makes the view raise events for keys that reads do not find, for the subscribers of the node that answers. In a request they join
 // its other messages; otherwise Misses returns them. It does nothing if there are no subscribers or class m is off.
-func (v *View) TellMisses(listening, inRequest bool) {
+func (v *View) NotifyMisses(hasSubscribers, inRequest bool) {
 	switch {
-	case !listening || v.past || v.space.classes&ClassMiss == 0:
+	case !hasSubscribers || v.historical || v.space.notifyClasses&ClassMiss == 0:
 	case inRequest:
-		v.misses = &v.space.news
+		v.misses = &v.space.messages
 	default:
-		v.misses = &news{}
+		v.misses = &messageQueue{}
 	}
 }
 
-// Misses returns the messages gathered because of TellMisses.
+// Misses returns the messages gathered because of NotifyMisses.
 func (v *View) Misses() []Message {
 	if v.misses == nil {
 		return nil
@@ -202,19 +201,19 @@ func (v *View) Misses() []Message {
 
 // Publish sends a message to the subscribers of a channel on all nodes, once the request is committed. It copies both strings.
 func (tx *Tx) Publish(channel, payload []byte, sharded bool) {
-	if tx.space.hearing {
-		tx.space.news.add(sharded, func(b []byte) []byte { return append(b, channel...) },
+	if tx.space.hasSubscribers {
+		tx.space.messages.add(sharded, func(b []byte) []byte { return append(b, channel...) },
 			func(b []byte) []byte { return append(b, payload...) })
 	}
 }
 
-// add appends a message. Its bytes stay in place when more messages come.
-func (n *news) add(sharded bool, channel, payload func([]byte) []byte) {
-	if len(n.list) == newsMax {
+// add appends a message. Its bytes stay valid when more messages are added.
+func (n *messageQueue) add(sharded bool, channel, payload func([]byte) []byte) {
+	if len(n.list) == messagesMax {
 		n.lost++
 		return
 	}
-	if cap(n.bytes) > newsBytesKeep && len(n.bytes) > cap(n.bytes)/2 {
+	if cap(n.bytes) > messageBufferBytes && len(n.bytes) > cap(n.bytes)/2 {
 		n.bytes = nil // a new array, without copying the old one
 	}
 	from := len(n.bytes)

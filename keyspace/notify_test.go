@@ -24,21 +24,21 @@ func TestParseClasses(t *testing.T) {
 	}
 }
 
-// TestNewsFollowsRequest: a request's messages are dropped if it is undone, and so are those of each command in it.
-func TestNewsFollowsRequest(t *testing.T) {
+// TestMessagesRollBackWithRequest: a request's messages are dropped if it is undone, and so are those of each command in it.
+func TestMessagesRollBackWithRequest(t *testing.T) {
 	s := newRig(t, 1).space
-	s.classes = parseClasses("EA")
+	s.notifyClasses = parseClasses("EA")
 	say := func(listening bool, run func(*Tx)) string {
 		b := s.Store.Begin()
 		s.Store.Lock()
-		s.Hear(listening)
+		s.SetHasSubscribers(listening)
 		tx := s.Begin(b, 1, 1)
 		run(tx)
 		s.Store.Unlock()
 		if err := b.Commit(1); err != nil {
 			t.Fatal(err)
 		}
-		list, _ := s.TakeNews()
+		list, _ := s.TakeMessages()
 		text := ""
 		for _, m := range list {
 			text += fmt.Sprintf("%s=%s ", m.Channel, m.Payload)
@@ -68,18 +68,18 @@ func TestNewsFollowsRequest(t *testing.T) {
 	}
 }
 
-// TestNewsIsBounded: messages beyond the limit are lost and counted, and do not block later ones.
-func TestNewsIsBounded(t *testing.T) {
+// TestMessagesAreBounded: messages beyond the limit are lost and counted, and do not block later ones.
+func TestMessagesAreBounded(t *testing.T) {
 	s := newRig(t, 1).space
 	word := func(b []byte) []byte { return append(b, 'x') }
-	for range newsMax + 5 {
-		s.news.add(false, word, word)
+	for range messagesMax + 5 {
+		s.messages.add(false, word, word)
 	}
-	if list, lost := s.TakeNews(); len(list) != newsMax || lost != 5 {
-		t.Errorf("%d messages kept and %d lost, want %d and 5", len(list), lost, newsMax)
+	if list, lost := s.TakeMessages(); len(list) != messagesMax || lost != 5 {
+		t.Errorf("%d messages kept and %d lost, want %d and 5", len(list), lost, messagesMax)
 	}
-	s.news.add(true, word, word)
-	if list, lost := s.TakeNews(); len(list) != 1 || lost != 0 || !list[0].Sharded {
+	s.messages.add(true, word, word)
+	if list, lost := s.TakeMessages(); len(list) != 1 || lost != 0 || !list[0].Sharded {
 		t.Errorf("then %v, %d lost", list, lost)
 	}
 }
@@ -87,11 +87,11 @@ func TestNewsIsBounded(t *testing.T) {
 // TestNotifyOff: Notify does not allocate while there are no subscribers.
 func TestNotifyOff(t *testing.T) {
 	s := newRig(t, 1).space
-	s.classes = parseClasses("KEA")
+	s.notifyClasses = parseClasses("KEA")
 	b := s.Store.Begin()
 	s.Store.Lock()
 	defer s.Store.Unlock()
-	s.Hear(false)
+	s.SetHasSubscribers(false)
 	tx := s.Begin(b, 1, 1)
 	key := []byte("a")
 	tx.Put(key, mvcc.Attr{Type: mvcc.String}, nil)

@@ -48,11 +48,11 @@ func (s *Space) loadLeases() {
 
 // loadDeadlines collects the deadlines and leases of all keys, in one walk.
 func (s *Space) loadDeadlines() {
-	s.Store.Timed(func(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
-		s.hang(ks, ref, a)
-		s.lost.meet(s, ks, ref, a)
+	s.Store.EachExpiring(func(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
+		s.registerExpiry(ks, ref, a)
+		s.orphans.addIfOrphaned(s, ks, ref, a)
 		if a.Type == mvcc.Hash {
-			s.fields.follow(s.Store, ks, ref)
+			s.fieldDeadlines.refresh(s.Store, ks, ref)
 		}
 	})
 }

@@ -5,20 +5,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Origin says which client made a revision, through which node, and in which second.
+// Origin says which client created a revision, through which node, and in which second.
 type Origin = origins.Origin
 
 // ClientName shortens a client's name to the length that is stored.
-func ClientName(name string) string { return origins.Cut(name) }
+func ClientName(name string) string { return origins.Truncate(name) }
 
 func (s *Space) loadOrigins() {
 	names, values := s.Store.TakeMetas(origins.Prefix)
 	s.origins = origins.Load(names, values, s.Store.Revision())
 }
 
-// NoteOrigin stores the origin of a revision that a request has just made. now is log time in milliseconds. It needs the store's lock.
-func (s *Space) NoteOrigin(revision uint64, now int64, client []byte, node string) {
-	s.origins.Note(revision, now/1000, client, node, s.Store.Compacted())
+// RecordOrigin stores the origin of a revision that a request has just made. now is log time in milliseconds. It needs the store's lock.
+func (s *Space) RecordOrigin(revision uint64, now int64, client []byte, node string) {
+	s.origins.Record(revision, now/1000, client, node, s.Store.Compacted())
 }
 
 // SaveOrigins adds the origins noted since the last call to the batch that has their revisions. Call it right before the commit.

@@ -6,67 +6,63 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// While a reader holds the store's lock, the applier waits for it, and all other readers wait for the applier. So a long read takes one of two
-// ways:
+// While a reader holds the store's lock, the applier waits for it, and all other readers wait for the applier. So a long read uses one of two strategies:
 //
-//   - It holds the collections and strings of its keys, which takes a moment, and reads them without the lock.
-//   - If it passes many keys, it works in steps and releases the lock between them. Its data must not change meanwhile, so it is pinned to the
-//     newest published revision, which has everything that was acknowledged. Deadlines are part of the versions. Keys that were attached to a
-//     shared lease count as existing.
+//   - It pins the collections and strings of its keys, which is quick, and reads them without the lock.
+//   - If it visits many keys, it works in steps and releases the lock between them. Its data must not change in the meantime, so the view is fixed at the newest published revision, which has every acknowledged write. Deadlines are part of the versions. Keys that were attached to a shared lease count as existing.
 
-// pauseEvery is how many keys a long read passes between pauses, which takes well under a millisecond.
+// pauseEvery is how many keys a long read visits between pauses, which takes well under a millisecond.
 const pauseEvery = 1000
 
-// pin returns the view at a fixed revision. It returns false if compaction has passed that already.
-func (v *View) pin() (View, bool) {
-	v.holdings() // which both views share
+// withFixedRevision returns a copy of the view at a fixed revision. It returns false if that revision is already compacted.
+func (v *View) withFixedRevision() (View, bool) {
+	v.pinSet() // created now, so that both views share it
 	p := *v
-	if !v.past && !v.pinned {
+	if !v.historical && !v.fixedRevision {
 		mv, err := v.space.Store.At(v.space.Store.Revision())
 		if err != nil {
 			return p, false
 		}
-		p.mv, p.ks, p.pinned = mv, mv.Keyspace(v.db), true
+		p.mv, p.ks, p.fixedRevision = mv, mv.Keyspace(v.db), true
 	}
 	return p, true
 }
 
-// Pin fixes a view that pauses at the newest published revision, so that several reads see the same state. It returns false if compaction
-// has passed that revision already.
-func (v *View) Pin() bool {
-	p, ok := v.pin()
+// FixRevision fixes a view that may pause at the newest published revision, so that several reads see the same state. It returns false if that revision is already compacted.
+func (v *View) FixRevision() bool {
+	p, ok := v.withFixedRevision()
 	if ok {
 		*v = p
 	}
 	return ok
 }
 
-// Rest releases the lock for a moment between two reads of a pinned view.
-func (v *View) Rest() {
+// YieldLock briefly releases the lock between two reads of a view with a fixed revision.
+func (v *View) YieldLock() {
 	v.space.Store.RUnlock()
 	v.space.Store.RLock()
 }
 
-// Passed reports whether compaction has passed a pinned view during a pause. Then later results of the view are wrong.
-func (v *View) Passed() bool { return v.mv.Err() != nil }
+// IsCompacted reports whether the view's fixed revision was compacted during a pause. Later results of the view are then wrong.
+func (v *View) IsCompacted() bool { return v.mv.Err() != nil }
 
-// holdings are what a view that pauses has read, until Release.
-type holdings struct {
+// pinSet holds the collections and strings that a view has pinned, until Release.
+type pinSet struct {
 	pause       mvcc.Pause
 	budget      *Budget // notified of pauses; may be nil
 	collections []mvcc.Collection
-	values      []*mvcc.HeldValue
+	values      []*mvcc.PinnedValue
 }
 
-func (v *View) holdings() *holdings {
-	if v.held == nil {
-		v.held = &holdings{budget: v.work.budget}
-		v.held.begin(v.space.Store)
+func (v *View) pinSet() *pinSet {
+	if v.pins == nil {
+		v.pins = &pinSet{budget: v.work.budget}
+		v.pins.begin(v.space.Store)
 	}
-	return v.held
+	return v.pins
 }
 
-func (h *holdings) begin(store *mvcc.Store) {
+func (h *pinSet) begin(store *mvcc.Store) {
 	pause := store.Pause()
 	var relock func() // the same function for every pause
 	resume := func() {
@@ -80,7 +76,7 @@ func (h *holdings) begin(store *mvcc.Store) {
 	}
 }
 
-func (h *holdings) release() {
+func (h *pinSet) release() {
 	for _, c := range h.collections {
 		c.Release()
 	}
@@ -90,18 +86,18 @@ func (h *holdings) release() {
 	h.collections, h.values = nil, nil
 }
 
-// pause releases the lock for a moment. Nothing that was read from the store before is valid afterwards, unless it is held.
+// pause briefly releases the lock. Nothing that was read from the store before is valid afterwards, unless it is pinned.
 func (v *View) pause() { v.Unlocked(func() {}) }
 
-// Unlocked runs fn without the lock if the view pauses. fn may use the view's collections and texts, but must not look keys up.
+// Unlocked runs fn without the lock if the view may pause. fn may use the view's collections and texts, but must not look up keys.
 func (v *View) Unlocked(fn func()) {
-	if v.Pauses {
-		defer v.holdings().pause()()
+	if v.MayPause {
+		defer v.pinSet().pause()()
 	}
 	fn()
 }
 
-// UnlockedFor is Unlocked for work on n elements. It keeps the lock for a few, since to get it back may take longer than they do.
+// UnlockedFor is Unlocked for work on n elements. It keeps the lock if n is small, because taking it again may cost more than the work.
 func (v *View) UnlockedFor(n int, fn func()) {
 	if n < pauseEvery {
 		fn()
@@ -110,14 +106,14 @@ func (v *View) UnlockedFor(n int, fn func()) {
 	}
 }
 
-// Hurried reports whether the view leaves long reads to another goroutine.
-func (v *View) Hurried() bool { return !v.mayLoad || v.Quick }
+// DefersLongReads reports whether the view leaves long reads to another goroutine.
+func (v *View) DefersLongReads() bool { return !v.mayLoad || v.Quick }
 
-// PutOff notes NeedLong.
-func (v *View) PutOff() { v.need |= NeedLong }
+// DeferRead sets NeedLong.
+func (v *View) DeferRead() { v.need |= NeedLong }
 
-// Quickly runs a read with Quick set. It returns false if the read is long, and then forgets its look-ups.
-func (v *View) Quickly(read func()) bool {
+// TryQuick runs a read with Quick set. If the read is long, it discards the read's lookups and returns false.
+func (v *View) TryQuick(read func()) bool {
 	need, lookups := v.need, v.lookups
 	v.Quick = true
 	read()
@@ -128,60 +124,58 @@ func (v *View) Quickly(read func()) bool {
 	return false
 }
 
-// TakeTime lets a Quick view that has noted NeedLong answer after all.
-func (v *View) TakeTime() { v.Quick, v.need, v.lookups = false, 0, Lookups{} }
+// AllowLongReads clears Quick and Need, so that a view that has set NeedLong can run the read again.
+func (v *View) AllowLongReads() { v.Quick, v.need, v.lookups = false, 0, Lookups{} }
 
-// open returns the collection of an item that the view found. If the view pauses, it holds the collection, so that walks over it can release
-// the lock. The collection is valid until Release.
-func (v *View) open(it mvcc.Item) mvcc.Collection {
-	c, err := v.hold(it)
+// openCollection returns the collection of an item that the view found. If the view may pause, it pins the collection, so that scans of it can release the lock. The collection is valid until Release.
+func (v *View) openCollection(it mvcc.Item) mvcc.Collection {
+	c, err := v.pinCollection(it)
 	if err != nil {
 		panic(&DiskError{err})
 	}
 	return c
 }
 
-// hold is open with an error: the collection is too large, or it was of the past and compaction passed the view while it was made.
-func (v *View) hold(it mvcc.Item) (c mvcc.Collection, err error) {
+// pinCollection is like openCollection, but returns an error if the collection is too large, or if it is an old version whose revision was compacted while it was rebuilt.
+func (v *View) pinCollection(it mvcc.Item) (c mvcc.Collection, err error) {
 	switch {
-	case v.kept != nil:
-		c = v.kept.keys[string(it.Key)].elements
-	case !v.Pauses:
-		c, err = v.mv.PastCollection(it)
+	case v.pinnedKeys != nil:
+		c = v.pinnedKeys.keys[string(it.Key)].elements
+	case !v.MayPause:
+		c, err = v.mv.HistoricalCollection(it)
 	default:
-		h := v.holdings()
-		if c, err = v.mv.Hold(it, h.pause, h.collections...); err == nil {
+		h := v.pinSet()
+		if c, err = v.mv.Pin(it, h.pause, h.collections...); err == nil {
 			h.collections = append(h.collections, c)
 		}
 	}
 	if err == nil {
-		v.work.budget.use(&c)
+		v.work.budget.grantCollection(&c)
 	}
 	return c, err
 }
 
-// InGroups calls fn with the keys, a few at a time if they are many, and pauses in between. All calls see the same state. If compaction passes
-// that state, it begins again with the first group, and does not pause.
-func (v *View) InGroups(keys [][]byte, fn func(first bool, group [][]byte)) {
-	if v.TooLong(len(keys)) {
+// ForEachKeyBatch calls fn with the keys. If there are many, it passes a few at a time and pauses in between. All calls see the same state. If that state is compacted, it starts again with the first key, and does not pause.
+func (v *View) ForEachKeyBatch(keys [][]byte, fn func(first bool, group [][]byte)) {
+	if v.DeferIfLong(len(keys)) {
 		return
 	}
-	if len(keys) >= longMin && v.Pauses && v.pinnedGroups(keys, fn) {
+	if len(keys) >= longMin && v.MayPause && v.batchesAtFixedRevision(keys, fn) {
 		return
 	}
 	fn(true, keys)
 }
 
-// publishLooks is how often a reader lets the applier run in order to end its batch.
-const publishLooks = 100_000
+// publishWaitsMax is how often a reader yields so that the applier can finish its batch.
+const publishWaitsMax = 100_000
 
-func (v *View) pinnedGroups(keys [][]byte, fn func(first bool, group [][]byte)) (done bool) {
-	store, fixed, seen := v.space.Store, v.past || v.pinned, v.mv.Revision()
-	for i := 0; i < publishLooks && store.Revision() < seen; i++ { // other clients may have seen what is not published yet
+func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [][]byte)) (done bool) {
+	store, fixed, seen := v.space.Store, v.historical || v.fixedRevision, v.mv.Revision()
+	for i := 0; i < publishWaitsMax && store.Revision() < seen; i++ { // other clients may have seen changes that are not published yet
 		v.Unlocked(runtime.Gosched)
 	}
-	if store.Revision() >= seen && v.Pin() {
-		for at := 0; !v.Passed(); v.pause() {
+	if store.Revision() >= seen && v.FixRevision() {
+		for at := 0; !v.IsCompacted(); v.pause() {
 			fn(at == 0, keys[at:min(at+pauseEvery, len(keys))])
 			if at += pauseEvery; at >= len(keys) {
 				return true
@@ -191,32 +185,31 @@ func (v *View) pinnedGroups(keys [][]byte, fn func(first bool, group [][]byte)) 
 	if fixed {
 		panic(&DiskError{mvcc.ErrCompacted})
 	}
-	v.mv, v.pinned, v.lookups = store.View(), false, Lookups{}
+	v.mv, v.fixedRevision, v.lookups = store.View(), false, Lookups{}
 	v.Select(v.db)
 	return false
 }
 
-// Apart runs fn without the lock if possible. fn may only use results of this view's reads. It runs without the lock if the view holds the
-// collections and copied everything else.
-func (v *View) Apart(fn func()) {
-	if v.held != nil && len(v.held.collections) > 0 {
-		defer v.held.pause()()
+// UnlockedIfPinned runs fn without the lock if the view has pinned its collections and copied everything else. fn may use only the results of this view's reads.
+func (v *View) UnlockedIfPinned(fn func()) {
+	if v.pins != nil && len(v.pins.collections) > 0 {
+		defer v.pins.pause()()
 	}
 	fn()
 }
 
-// Release releases what a pausing view has read. The view must not be used afterwards.
+// Release unpins what the view has read. The view must not be used afterwards.
 func (v *View) Release() {
-	if v.held != nil {
-		v.held.release()
+	if v.pins != nil {
+		v.pins.release()
 	}
 }
 
-// stay returns b, or a copy of it that is valid across pauses.
-func (v *View) stay(b []byte) []byte {
-	if b == nil || !v.Pauses {
+// stableBytes returns b, or a copy of it if the view may pause, so that the result is valid across pauses.
+func (v *View) stableBytes(b []byte) []byte {
+	if b == nil || !v.MayPause {
 		return b
 	}
-	v.allowance.Take(len(b))
+	v.allowance.Charge(len(b))
 	return append([]byte{}, b...)
 }

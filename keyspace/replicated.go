@@ -6,42 +6,42 @@ import "encoding/binary"
 // for the reply on this node, whether the node was restarted or built from a snapshot, or which values are on disk.
 
 // ReplicatedView is View for reads whose results may be stored. Its random numbers are the request's, and random choices among keys do not
-// depend on the layout of this replica's memory. Call Took afterwards.
+// depend on the layout of this replica's memory. Call AdoptLoaded afterwards.
 func (tx *Tx) ReplicatedView() View {
 	v := tx.ReadView()
 	v.Seed, v.replicated, v.loaded = tx.Rand(), true, tx.loaded
 	return v
 }
 
-// Took records the values that a view of the request has read from disk.
-func (tx *Tx) Took(v *View) { tx.loaded = v.loaded }
+// AdoptLoaded records the values that a view of the request has read from disk.
+func (tx *Tx) AdoptLoaded(v *View) { tx.loaded = v.loaded }
 
 // Select makes db the database of later reads.
 func (v *View) Select(db uint32) {
-	if v.db, v.ks = db, v.mv.Keyspace(db); v.running[0] != 0 {
-		v.now, v.estimate = v.space.TimeIn(db, v.running[0]), v.space.TimeIn(db, v.running[1])
+	if v.db, v.ks = db, v.mv.Keyspace(db); v.unfrozenTimes[0] != 0 {
+		v.now, v.estimate = v.space.TimeIn(db, v.unfrozenTimes[0]), v.space.TimeIn(db, v.unfrozenTimes[1])
 	}
 }
 
-// microsRow is the m row with the last time in microseconds that a script was given: eight bytes, big endian.
+// microsRow is the metadata row that holds the last time given to a script, in microseconds: eight bytes, big endian.
 const microsRow = "micros"
 
 // Micros returns the time for scripts, in microseconds since the Unix epoch. Each call returns a different time, as long as the data exists:
 // otherwise a script that names its entries by the time might overwrite some.
 func (tx *Tx) Micros() int64 {
 	s := tx.space
-	s.micros = max(tx.now*1000, s.micros+1)
+	s.lastScriptMicros = max(tx.now*1000, s.lastScriptMicros+1)
 	var row [8]byte
-	binary.BigEndian.PutUint64(row[:], uint64(s.micros))
+	binary.BigEndian.PutUint64(row[:], uint64(s.lastScriptMicros))
 	tx.mv.PutMeta(microsRow, row[:])
-	return s.micros
+	return s.lastScriptMicros
 }
 
 // Micros returns the time for read-only scripts.
-func (v *View) Micros() int64 { return max(v.estimate, v.running[1]) * 1000 }
+func (v *View) Micros() int64 { return max(v.estimate, v.unfrozenTimes[1]) * 1000 }
 
 func (s *Space) loadMicros() {
 	if row := s.Store.Meta(microsRow); len(row) == 8 {
-		s.micros = int64(binary.BigEndian.Uint64(row))
+		s.lastScriptMicros = int64(binary.BigEndian.Uint64(row))
 	}
 }

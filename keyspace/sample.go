@@ -10,32 +10,32 @@ func (r *rng) below(n int) int {
 	return int(hi)
 }
 
-// stepsOfPick is what it takes to find an element by its number.
-const stepsOfPick = 115
+// stepsPerPick is the cost of finding an element by its index.
+const stepsPerPick = 115
 
 // Picks returns k random numbers below n. They may repeat.
 func (v *View) Picks(n, k int) []int {
-	chance := rng{v.Seed}
-	v.work.more(k * stepsOfPick)
+	random := rng{v.Seed}
+	v.work.chargeBudgeted(k * stepsPerPick)
 	list := make([]int, k)
 	for i := range list {
-		list[i] = chance.below(n)
+		list[i] = random.below(n)
 	}
 	return list
 }
 
-// sampleSparse says how many times more numbers there must be than are wanted, for Sample to draw them one by one.
+// Sample draws numbers one by one if there are at least sampleSparse times as many as it needs.
 const sampleSparse = 3
 
 // Sample returns k different random numbers below n, or all if there are fewer. Their order is not random.
 func (v *View) Sample(n, k int) []int {
-	chance := rng{v.Seed}
+	random := rng{v.Seed}
 	k = min(k, n)
-	v.work.more(k * stepsOfPick)
+	v.work.chargeBudgeted(k * stepsPerPick)
 	list := make([]int, 0, k)
 	if k*sampleSparse > n {
 		for i := range n {
-			if chance.below(n-i) < k-len(list) {
+			if random.below(n-i) < k-len(list) {
 				list = append(list, i)
 			}
 		}
@@ -43,7 +43,7 @@ func (v *View) Sample(n, k int) []int {
 	}
 	has := make(map[int]bool, k)
 	for last := n - k; last < n; last++ { // Floyd's algorithm: each round makes one more number possible, and takes one
-		i := chance.below(last + 1)
+		i := random.below(last + 1)
 		if has[i] {
 			i = last
 		}

@@ -10,8 +10,8 @@ import (
 // scanCountMax is how many keys Scan looks at on an event loop. A larger count runs elsewhere.
 const scanCountMax = 1000
 
-// stepsOfItem is what a walk in the order of names takes more for a key than for an element.
-const stepsOfItem = 20
+// stepsPerKeyVisit is the extra cost of visiting a key in name order, compared with an element.
+const stepsPerKeyVisit = 20
 
 // Keys returns the live keys that match the pattern, in order. If the pattern begins with literal bytes, it looks only at keys that begin with
 // them. The result is valid as long as the view.
@@ -19,44 +19,44 @@ func (v *View) Keys(pattern []byte) [][]byte {
 	prefix, exact := glob.LiteralPrefix(pattern)
 	if exact {
 		if it, ok := v.Find(prefix); ok {
-			return [][]byte{v.stay(it.Key)}
+			return [][]byte{v.stableBytes(it.Key)}
 		}
 		return nil
 	}
-	v.searchKeys()
-	v.work.more(2 * stepsOfSort) // to find the prefix among all names
-	if v.Pauses {
-		if p, ok := v.pin(); ok {
+	v.grantKeyScan()
+	v.work.chargeBudgeted(2 * stepsPerSortedItem) // to find the prefix among all names
+	if v.MayPause {
+		if p, ok := v.withFixedRevision(); ok {
 			keys, ok := p.keysInSteps(prefix, pattern)
 			if v.need |= p.need; ok {
 				return keys
 			}
-			if v.past {
-				panic(&DiskError{mvcc.ErrCompacted}) // compaction passed the view meanwhile
+			if v.historical {
+				panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 			}
 		}
 	}
 	var keys [][]byte
 	v.mv.Ascend(v.ks, prefix, func(it mvcc.Item) bool {
-		v.Walked(1)
-		v.work.more(stepsOfItem)
+		v.ChargeWalk(1)
+		v.work.chargeBudgeted(stepsPerKeyVisit)
 		if !bytes.HasPrefix(it.Key, prefix) {
 			return false
 		}
 		if v.Matches(pattern, it.Key) && v.live(&it) {
-			v.work.more(stepsOfReply)
-			keys = grown(keys, v.stay(it.Key))
+			v.work.chargeBudgeted(stepsPerReplyItem)
+			keys = appendYielding(keys, v.stableBytes(it.Key))
 		}
 		return true
 	})
 	return keys
 }
 
-// keysInSteps is Keys on a pinned view, with pauses. It returns false if compaction passed the view meanwhile.
+// keysInSteps is Keys on a view with a fixed revision, with pauses. It returns false if that revision was compacted in the meantime.
 func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 	var names arena
-	var full [][][]byte // so that no long list grows under the lock
-	v.eachWith(prefix, func(it *mvcc.Item) bool {
+	var full [][][]byte // full batches, so that no long slice grows under the lock
+	v.eachWithPrefix(prefix, func(it *mvcc.Item) bool {
 		if v.Matches(pattern, it.Key) && v.live(it) {
 			if keys = append(keys, names.copy(it.Key)); len(keys) == pauseEvery {
 				full, keys = append(full, keys), make([][]byte, 0, pauseEvery)
@@ -69,7 +69,7 @@ func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 		all := make([][]byte, 0, len(full)*pauseEvery+len(keys))
 		for _, some := range append(full, keys) {
 			for _, key := range some {
-				all = grown(all, key)
+				all = appendYielding(all, key)
 			}
 		}
 		keys = all
@@ -77,15 +77,14 @@ func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 	return keys, ok
 }
 
-// eachWith calls fn with the keys that begin with a prefix, in order, until fn returns false. It pauses every few keys, and ends if compaction
-// passes the view meanwhile.
-func (v *View) eachWith(prefix []byte, fn func(it *mvcc.Item) bool) {
+// eachWithPrefix calls fn with the keys that start with a prefix, in order, until fn returns false. It pauses every few keys, and stops if the view's revision is compacted in the meantime.
+func (v *View) eachWithPrefix(prefix []byte, fn func(it *mvcc.Item) bool) {
 	for from, more := prefix, true; more && v.mv.Err() == nil; v.pause() {
 		var last []byte
 		steps := 0
 		v.mv.Ascend(v.ks, from, func(it mvcc.Item) bool {
-			v.Walked(1)
-			v.work.more(stepsOfItem)
+			v.ChargeWalk(1)
+			v.work.chargeBudgeted(stepsPerKeyVisit)
 			if !bytes.HasPrefix(it.Key, prefix) || !fn(&it) {
 				return false
 			}
@@ -123,19 +122,19 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 		v.need |= NeedLong
 		return 0
 	}
-	v.searchKeys()
+	v.grantKeyScan()
 	if cursor == 0 && v.scanPrefix(count, pattern, fn) {
 		return 0
 	}
 	for next = cursor; ; v.pause() {
 		if v.mv.Err() != nil {
-			panic(&DiskError{mvcc.ErrCompacted}) // compaction passed the view meanwhile
+			panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 		}
 		next = v.scan(next, min(count, pauseEvery), func(it mvcc.Item) {
-			v.Walked(1)
-			v.Replies(3) // the order of hashes passes all over the memory, and the key is copied
+			v.ChargeWalk(1)
+			v.ChargeReplies(3) // hash order causes random memory accesses, and the key is copied
 			if (pattern == nil || v.Matches(pattern, it.Key)) && v.live(&it) {
-				it.Key = v.stay(it.Key)
+				it.Key = v.stableBytes(it.Key)
 				fn(it)
 			}
 		})
@@ -149,17 +148,17 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 func (v *View) scan(cursor uint64, count int, fn func(mvcc.Item)) (next uint64) {
 	if v.replicated {
 		return v.mv.ScanReplicated(v.ks, cursor, count, func(it mvcc.Item) {
-			v.work.more(stepsOfLookup) // the order of hashes passes all over the memory
-			v.work.inScript(stepsOfLookup / 2)
+			v.work.chargeBudgeted(stepsPerLookup) // hash order causes random memory accesses
+			v.work.chargeScriptOnly(stepsPerLookup / 2)
 			fn(it)
 		})
 	}
 	return v.mv.Scan(v.ks, cursor, count, fn)
 }
 
-// scanPrefix answers a scan at once if no more keys than asked for begin with the literal part of the pattern.
+// scanPrefix completes a scan in one call if at most count keys start with the literal prefix of the pattern.
 func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
-	if v.past {
+	if v.historical {
 		count = min(count, pauseEvery)
 	}
 	prefix, exact := glob.LiteralPrefix(pattern)
@@ -172,20 +171,20 @@ func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 	if len(prefix) == 0 {
 		return false
 	}
-	v.work.inScript(4 * stepsOfSort) // the prefix is searched twice among all names
+	v.work.chargeScriptOnly(4 * stepsPerSortedItem) // the prefix is searched twice among all names
 	left := count
-	if v.eachWith(prefix, func(*mvcc.Item) bool { left--; return left >= 0 }); left < 0 {
+	if v.eachWithPrefix(prefix, func(*mvcc.Item) bool { left--; return left >= 0 }); left < 0 {
 		return false
 	}
-	v.eachWith(prefix, func(it *mvcc.Item) bool {
+	v.eachWithPrefix(prefix, func(it *mvcc.Item) bool {
 		if v.Matches(pattern, it.Key) && v.live(it) {
-			it.Key = v.stay(it.Key)
+			it.Key = v.stableBytes(it.Key)
 			fn(*it)
 		}
 		return true
 	})
 	if v.mv.Err() != nil {
-		panic(&DiskError{mvcc.ErrCompacted}) // compaction passed the view meanwhile
+		panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 	}
 	return true
 }

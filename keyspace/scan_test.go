@@ -44,7 +44,7 @@ func TestScanWhileKeysComeAndGo(t *testing.T) {
 		})
 		pattern := []string{"*", "stays:*", "*5*", "[so]*"}[rnd.IntN(4)]
 		seen, cursor := map[string]int{}, uint64(0)
-		for turn := 0; turn == 0 || cursor != 0; turn++ {
+		for writerDone := 0; writerDone == 0 || cursor != 0; writerDone++ {
 			v := r.space.View(0, 2000, 2000, true)
 			cursor = v.Scan(cursor, 1+rnd.IntN(30), []byte(pattern), func(it mvcc.Item) { seen[string(it.Key)]++ })
 			r.apply(2000, func(tx *Tx) {
@@ -134,7 +134,7 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
-// A long read lets the applier work, and still sees one state: each name is in exactly one of two places.
+// A long read lets the applier work, and still sees one state: each name is under exactly one of two keys.
 func TestKeysPausesAtOneRevision(t *testing.T) {
 	const names = 5 * pauseEvery
 	r := newRig(t, 1)
@@ -144,7 +144,7 @@ func TestKeysPausesAtOneRevision(t *testing.T) {
 		}
 	})
 	stop, ended := make(chan struct{}), make(chan struct{})
-	go func() { // moves names between the places until the readers are done
+	go func() { // renames keys back and forth until the readers are done
 		defer close(ended)
 		rnd := rand.New(rand.NewPCG(1, 1))
 		for {
@@ -167,7 +167,7 @@ func TestKeysPausesAtOneRevision(t *testing.T) {
 	for range 10 {
 		r.store.RLock()
 		v := r.space.View(0, 1000, 1000, true)
-		v.Pauses = true
+		v.MayPause = true
 		keys := v.Keys([]byte("[xy]:*"))
 		r.store.RUnlock()
 		seen := map[string]int{}
@@ -198,7 +198,7 @@ func TestHistoryInPages(t *testing.T) {
 			for _, newest := range []bool{false, true} {
 				r.store.RLock()
 				v := r.space.View(0, 1000, 1000, true)
-				v.Pauses = pauses
+				v.MayPause = pauses
 				var got []string
 				err := v.History([]byte("k"), HistoryRange{Count: count, NewestFirst: newest}, func(_ mvcc.Version, value []byte) {
 					got = append(got, string(value))
@@ -239,12 +239,12 @@ func TestElementHistoryInPages(t *testing.T) {
 	for _, pauses := range []bool{false, true} {
 		r.store.RLock()
 		v := r.space.View(0, 1000, 1000, true)
-		v.Pauses = pauses
+		v.MayPause = pauses
 		list, ok, err := v.ElementHistory([]byte("k"), HistoryRange{})
 		r.store.RUnlock()
 		var got []string
 		for _, c := range list {
-			if c.OfElement {
+			if c.IsElement {
 				got = append(got, string(c.Element.Value))
 			}
 		}
@@ -284,8 +284,7 @@ func TestElementHistoryOfFew(t *testing.T) {
 	}
 }
 
-// TestScanPauses: a scan lets others have the lock, however many keys it returns. That includes the past, where superseded versions are read
-// from disk.
+// TestScanPauses: a scan releases the lock, however many keys it returns. That includes historical views, where superseded versions are read from disk.
 func TestScanPauses(t *testing.T) {
 	r := newRig(t, 1)
 	const keys = 3*pauseEvery + 1
@@ -305,39 +304,38 @@ func TestScanPauses(t *testing.T) {
 		if i%2 == 0 {
 			v = r.space.View(0, 1000, 1000, true)
 		}
-		v.Pauses = true
-		turn := r.applierWaits()
-		seen, had := map[string]bool{}, false
+		v.MayPause = true
+		writerDone := r.applierWaits()
+		seen, existed := map[string]bool{}, false
 		next := v.Scan(0, 2*keys, pattern, func(it mvcc.Item) {
 			select {
-			case <-turn:
-				had = true
+			case <-writerDone:
+				existed = true
 			default:
 			}
 			seen[string(it.Key)] = true
 		})
 		r.store.RUnlock()
-		if next != 0 || len(seen) != keys || !had {
-			t.Errorf("%q: %d keys of %d, cursor %d, others had a turn: %v", pattern, len(seen), keys, next, had)
+		if next != 0 || len(seen) != keys || !existed {
+			t.Errorf("%q: %d keys of %d, cursor %d, others had a turn: %v", pattern, len(seen), keys, next, existed)
 		}
-		<-turn
+		<-writerDone
 	}
 }
 
-// applierWaits is for a reader that holds the lock. It returns when a writer waits for the lock, as the applier does. The channel is closed
-// after the writer had its turn.
-func (r *rig) applierWaits() (turn chan struct{}) {
-	turn = make(chan struct{})
+// applierWaits is for a reader that holds the lock. It returns when a writer waits for the lock, as the applier does. The channel is closed after the writer has had the lock.
+func (r *rig) applierWaits() (writerDone chan struct{}) {
+	writerDone = make(chan struct{})
 	go func() {
 		r.store.Lock()
 		defer r.store.Unlock()
-		close(turn)
+		close(writerDone)
 	}()
 	for r.store.TryRLock() {
 		r.store.RUnlock()
 		runtime.Gosched()
 	}
-	return turn
+	return writerDone
 }
 
 // TestRandomAmongDeleted: finding the only live key among very many deleted ones takes long. So no event loop does it, and others get the lock
@@ -362,11 +360,11 @@ func TestRandomAmongDeleted(t *testing.T) {
 		t.Errorf("on an event loop: %q, %v, need %b, want %b", key, ok, loop.Need(), NeedLong)
 	}
 	pool := r.space.View(0, 1000, 1000, true)
-	pool.Pauses = true
-	turn := r.applierWaits()
+	pool.MayPause = true
+	writerDone := r.applierWaits()
 	key, ok := pool.Random()
 	select {
-	case <-turn:
+	case <-writerDone:
 	default:
 		t.Error("nobody else had a turn")
 	}

@@ -15,36 +15,34 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// Scripts and libraries of functions are part of the state, so that every node has a script once it was loaded on one. Each is an m row. Its
-// name is "script:" and the hash of the text, or "function:" and the name of the library. Its value is:
+// Scripts and function libraries are part of the replicated state, so every node has a script once it was loaded on one. Each is a metadata row. The row's name is "script:" and the hash of the text, or "function:" and the name of the library. Its value is:
 //
 //	format(1) kind(1) serial(varint) text
 //
-// Serials count up and give the order of age. The total size is limited. Scripts that came by EVAL are dropped when there are newer ones.
-// Those of SCRIPT LOAD, and libraries, stay until they are removed.
+// Serials increase, and so give the order by age. The total size is limited. Scripts stored by EVAL are evicted in favor of newer ones. Scripts from SCRIPT LOAD, and libraries, stay until they are removed.
 const (
 	scriptRow   = "script:"
 	libraryRow  = "function:"
 	textFormat  = 1
 	textRowHead = 2
 
-	scriptsGuestsMax = 500      // scripts that only EVAL has brought
-	scriptsBytesMax  = 64 << 20 // all texts together
-	textOverhead     = 200      // bytes that a text counts for in addition to its own
-	libraryNameMax   = 1 << 10  // bytes
-	scriptRowMax     = len(scriptRow) + 2*sha1.Size
+	evalScriptsMax  = 500      // number of scripts stored only by EVAL
+	scriptsBytesMax = 64 << 20 // all texts together
+	textOverhead    = 200      // bytes that each text is charged in addition to its length
+	libraryNameMax  = 1 << 10  // bytes
+	scriptRowMax    = len(scriptRow) + 2*sha1.Size
 )
 
 // textKind says how a text was stored.
 type textKind byte
 
 const (
-	textGuest  textKind = iota + 1 // by EVAL
-	textLoaded                     // by SCRIPT LOAD
+	textFromEval textKind = iota + 1 // by EVAL
+	textFromLoad                     // by SCRIPT LOAD
 	textOfLibrary
 )
 
-// text is one script or library.
+// savedText is one script or library.
 type savedText struct {
 	kind   textKind
 	serial uint64
@@ -56,14 +54,14 @@ func (s savedText) size() int { return len(s.text) + textOverhead }
 
 // texts holds all scripts and libraries, by the names of their rows.
 type texts struct {
-	byRow  map[string]savedText
-	guests []string  // rows of scripts by EVAL, oldest first
-	libs   []Library // sorted by name; a change makes a new list, so callers may keep one
-	bytes  int
-	serial uint64 // of the newest existing text, since that is all that a restart knows
+	byRow    map[string]savedText
+	evalRows []string  // rows of the scripts stored by EVAL, oldest first
+	libs     []Library // sorted by name; a change makes a new list, so callers may keep one
+	bytes    int
+	serial   uint64 // serial of the newest existing text, because a restart knows no other
 }
 
-// ErrScriptsFull means that there is no room for another script or library.
+// ErrScriptsFull means that there is no space for another script or library.
 var ErrScriptsFull = fmt.Errorf("keyspace: scripts and functions take %d bytes, which is the most", scriptsBytesMax)
 
 // Script returns the text of the script with that SHA1, given in lower-case hexadecimal.
@@ -82,19 +80,18 @@ func (t *texts) script(hash []byte) (string, bool) {
 	return s.text, ok
 }
 
-// KeepScript stores the text of a script. The caller has computed its hash. If loaded is false, the script may be dropped when there are many
-// newer ones.
-func (tx *Tx) KeepScript(hash, script string, loaded bool) error {
-	kind := textGuest
+// StoreScript stores the text of a script. The caller has computed its hash. If loaded is false, the script may be evicted when there are many newer ones.
+func (tx *Tx) StoreScript(hash, script string, loaded bool) error {
+	kind := textFromEval
 	if loaded {
-		kind = textLoaded
+		kind = textFromLoad
 	}
 	t, row := &tx.space.texts, scriptRow+hash
-	if old, there := t.byRow[row]; there && (old.kind == textLoaded || !loaded) {
+	if old, exists := t.byRow[row]; exists && (old.kind == textFromLoad || !loaded) {
 		return nil
 	}
-	for kind == textGuest && len(t.guests) >= scriptsGuestsMax || t.bytes+len(script)+textOverhead > scriptsBytesMax && len(t.guests) > 0 {
-		tx.dropText(t.guests[0])
+	for kind == textFromEval && len(t.evalRows) >= evalScriptsMax || t.bytes+len(script)+textOverhead > scriptsBytesMax && len(t.evalRows) > 0 {
+		tx.dropText(t.evalRows[0])
 	}
 	return tx.putText(row, savedText{kind: kind, text: script})
 }
@@ -105,21 +102,21 @@ func (tx *Tx) FlushScripts() { tx.flushTexts(scriptRow) }
 // Library is the code of a library of functions.
 type Library struct{ Name, Code string }
 
-// Libraries returns all libraries, sorted by name. Nobody changes the list, and it is the same one as long as the libraries are.
+// Libraries returns all libraries, sorted by name. The slice is never modified, and the same slice is returned until the libraries change.
 func (v *View) Libraries() []Library { return v.space.texts.libs }
 
 // Libraries is View.Libraries.
 func (tx *Tx) Libraries() []Library { return tx.space.texts.libs }
 
-// replaceLibrary makes the list without the library of a row, and with the new ones.
+// replaceLibrary builds a new list in which with replaces the library of a row.
 func (t *texts) replaceLibrary(row string, with ...Library) {
 	name, ok := strings.CutPrefix(row, libraryRow)
 	if !ok {
 		return
 	}
-	at, there := slices.BinarySearchFunc(t.libs, name, func(l Library, name string) int { return cmp.Compare(l.Name, name) })
+	at, exists := slices.BinarySearchFunc(t.libs, name, func(l Library, name string) int { return cmp.Compare(l.Name, name) })
 	rest := at
-	if there {
+	if exists {
 		rest++
 	}
 	t.libs = slices.Concat(t.libs[:at], with, t.libs[rest:])
@@ -139,7 +136,7 @@ func ParseLibraries(payload []byte) (codes []string, err error) {
 	return parseLibraries(payload, scriptsBytesMax)
 }
 
-// ParseLibraries is the function ParseLibraries for a request, whose budget pays for the texts. A short payload may expand to long ones.
+// ParseLibraries is like the function ParseLibraries, and charges the texts to the request's budget. A short payload may expand to long texts.
 func (tx *Tx) ParseLibraries(payload []byte) (codes []string, err error) {
 	if !tx.Since(SemanticsOfWork) {
 		return parseLibraries(payload, math.MaxUint64)
@@ -152,15 +149,15 @@ func (tx *Tx) ParseLibraries(payload []byte) (codes []string, err error) {
 	if err != nil {
 		bytes = min(len(payload)*expansionMax, scriptsBytesMax)
 	}
-	tx.work.budget.Add(int64(bytes / bytesCopiedOfStep))
+	tx.work.budget.Add(int64(bytes / bytesCopiedPerStep))
 	return codes, err
 }
 
 // expansionMax is how many bytes one byte of a compressed text can stand for.
 const expansionMax = 88
 
-func parseLibraries(payload []byte, most uint64) (codes []string, err error) {
-	codes, err = rdb.DecodeFunctionsWithin(most, payload)
+func parseLibraries(payload []byte, limit uint64) (codes []string, err error) {
+	codes, err = rdb.DecodeFunctionsWithin(limit, payload)
 	switch {
 	case errors.Is(err, rdb.ErrLimit):
 		return nil, ErrScriptsFull
@@ -182,7 +179,7 @@ func (tx *Tx) PutLibrary(l Library) error {
 
 // DeleteLibrary removes a library; false if there is none.
 func (tx *Tx) DeleteLibrary(name string) bool {
-	if _, there := tx.space.texts.byRow[libraryRow+name]; !there {
+	if _, exists := tx.space.texts.byRow[libraryRow+name]; !exists {
 		return false
 	}
 	tx.dropText(libraryRow + name)
@@ -204,13 +201,13 @@ func (tx *Tx) flushTexts(prefix string) {
 func (tx *Tx) putText(row string, n savedText) error {
 	t := &tx.space.texts
 	before := 0
-	if old, there := t.byRow[row]; there {
+	if old, exists := t.byRow[row]; exists {
 		before = old.size()
 	}
 	if t.bytes-before+n.size() > scriptsBytesMax {
 		return ErrScriptsFull
 	}
-	tx.noteTexts(row)
+	tx.addTextUndo(row)
 	n.serial = t.serial + 1
 	t.set(row, n)
 	b := binary.AppendUvarint([]byte{textFormat, byte(n.kind)}, n.serial)
@@ -219,18 +216,18 @@ func (tx *Tx) putText(row string, n savedText) error {
 }
 
 func (tx *Tx) dropText(row string) {
-	tx.noteTexts(row)
+	tx.addTextUndo(row)
 	tx.space.texts.drop(row)
 	tx.mv.DeleteMeta(row)
 }
 
-// noteTexts notes how to undo a change of a row.
-func (tx *Tx) noteTexts(row string) {
+// addTextUndo registers how to undo a change of a row.
+func (tx *Tx) addTextUndo(row string) {
 	t := &tx.space.texts
-	old, there := t.byRow[row]
+	old, exists := t.byRow[row]
 	tx.undo = append(tx.undo, func() {
 		t.drop(row)
-		if there {
+		if exists {
 			t.set(row, old)
 		}
 	})
@@ -242,25 +239,25 @@ func (t *texts) set(row string, n savedText) {
 	t.bytes += n.size()
 	t.serial = max(t.serial, n.serial)
 	t.replaceLibrary(row, Library{strings.TrimPrefix(row, libraryRow), n.text})
-	if n.kind == textGuest {
-		t.guests = slices.Insert(t.guests, t.place(n.serial), row)
+	if n.kind == textFromEval {
+		t.evalRows = slices.Insert(t.evalRows, t.evalIndex(n.serial), row)
 	}
 }
 
-// place returns the position of a serial among the guests, or where it belongs.
-func (t *texts) place(serial uint64) int {
-	at, _ := slices.BinarySearchFunc(t.guests, serial, func(row string, serial uint64) int { return cmp.Compare(t.byRow[row].serial, serial) })
+// evalIndex returns the index of a serial in evalRows, or where it would be inserted.
+func (t *texts) evalIndex(serial uint64) int {
+	at, _ := slices.BinarySearchFunc(t.evalRows, serial, func(row string, serial uint64) int { return cmp.Compare(t.byRow[row].serial, serial) })
 	return at
 }
 
 func (t *texts) drop(row string) {
-	old, there := t.byRow[row]
-	if !there {
+	old, exists := t.byRow[row]
+	if !exists {
 		return
 	}
-	if old.kind == textGuest {
-		at := t.place(old.serial)
-		t.guests = slices.Delete(t.guests, at, at+1)
+	if old.kind == textFromEval {
+		at := t.evalIndex(old.serial)
+		t.evalRows = slices.Delete(t.evalRows, at, at+1)
 	}
 	delete(t.byRow, row)
 	t.replaceLibrary(row)
@@ -291,7 +288,7 @@ func decodeText(row []byte) (n savedText, err error) {
 	}
 	serial, size := binary.Uvarint(row[textRowHead:])
 	n = savedText{kind: textKind(row[1]), serial: serial}
-	if size <= 0 || n.kind < textGuest || n.kind > textOfLibrary {
+	if size <= 0 || n.kind < textFromEval || n.kind > textOfLibrary {
 		return n, fmt.Errorf("keyspace: damaged row of a script: % .20x", row)
 	}
 	n.text = string(row[textRowHead+size:])
@@ -305,7 +302,7 @@ type ScriptLimits struct {
 	Redis74      bool // redis.REDIS_VERSION is 7.4: SemanticsOfRelease4 is in force
 }
 
-// The limits of a script that runs in the log, and of compiling one, while the directives are 0.
+// The limits for running a script in apply, and for compiling one, while the directives are 0.
 const (
 	DefaultScriptSteps = 200_000_000
 	DefaultScriptBytes = 128 << 20
@@ -315,7 +312,7 @@ func defaultScriptLimits() ScriptLimits {
 	return ScriptLimits{Steps: DefaultScriptSteps, Bytes: DefaultScriptBytes}
 }
 
-func (l *ScriptLimits) use(name, value string) {
+func (l *ScriptLimits) configure(name, value string) {
 	n, err := strconv.ParseInt(value, 10, 64)
 	switch {
 	case err != nil:
@@ -326,14 +323,14 @@ func (l *ScriptLimits) use(name, value string) {
 	}
 }
 
-// ScriptLimits returns the present limits.
+// ScriptLimits returns the current limits.
 func (tx *Tx) ScriptLimits() ScriptLimits {
 	l := tx.space.scriptLimits
 	l.Strict, l.Redis74 = tx.Since(SemanticsOfScriptCosts), tx.Since(SemanticsOfRelease4)
 	return l
 }
 
-// ScriptLimits returns the present limits.
+// ScriptLimits returns the current limits.
 func (v *View) ScriptLimits() ScriptLimits {
 	l := v.space.scriptLimits
 	l.Strict, l.Redis74 = v.Since(SemanticsOfScriptCosts), v.Since(SemanticsOfRelease4)

@@ -1,51 +1,46 @@
 package keyspace
 
-// Semantics is a version of what commands do to the data. The state has one, which is the same on every member at each place of the log.
-// Members with an older program apply the same entries, and a newer program applies entries again that were applied before it started. So a
-// command may change only from a version on. Its handler, or the code that it calls, asks for that version:
+// Semantics is a version of what commands do to the data. The version is part of the replicated state, so it is the same on every member at each position of the log. Members with an older program apply the same entries, and a newer program may replay entries that were first applied by an older one. So the behavior of a command may change only with a new version. Its handler, or the code that it calls, checks for that version:
 //
 //	if c.Tx.Since(keyspace.SemanticsOfTries) {
 //		// the new way
 //	}
 //	// the old way, which must never change again
 //
-// A script can store whatever it observes, so all of that is part of the version too:
+// A script can store whatever it observes, so all of this is part of the version too:
 //
-//   - every reply of a command that scripts may call, reads included, with the order of its elements;
-//   - error texts, and which of several mistakes is reported;
-//   - whether a command or option exists, its arity, and its ACL categories, even if scripts may not call it (command.Spec.Added);
+//   - every reply of a command that scripts may call, including reads, with the order of its elements;
+//   - error texts, and which of several errors is reported;
+//   - whether a command or option exists, its arity, and its ACL categories, even if scripts may not call it (command.Spec.ScriptSemanticsMin);
 //   - Lua's libraries and constants, and the steps and memory that a script is charged.
 //
-// Only the reply of a command that scripts may not call can change without a version. Idle asks its View. Stores cannot ask, so it reports
-// arguments that write in any version.
+// Only the reply of a command that scripts may not call can change without a version. command.Spec.NoOp checks the version of its View. command.Spec.WritesIf has no access to the version, so it reports arguments that write in any version.
 type Semantics uint64
 
-// The versions, oldest first. A change adds one at the end, with what it changes. A new command names its version in command.Spec.Needs. Versions are never
-// removed or moved. internal/lint holds these rules, and sm's golden test holds what a log means at each version.
+// The versions, oldest first. A new one is added at the end, with a comment on what it changes. A new command names its version in command.Spec.SemanticsMin. Versions are never removed or reordered. internal/lint enforces these rules, and sm's golden test fixes what a log means at each version.
 const (
-	SemanticsFirst     Semantics = iota + 9 // the first release; no data is left of the versions before it
+	SemanticsFirst     Semantics = iota + 9 // the first release; no data from earlier versions exists
 	SemanticsOfStreams                      // streams: their commands, and RESTORE of them
 	SemanticsOfScripts                      // scripts and functions
 
-	// SemanticsOfBounds bounds what a request makes, and a string by proto-max-bulk-len. A string with a gap is written without it.
+	// SemanticsOfBounds limits the memory of a request's result, and limits strings by proto-max-bulk-len. The gap in a sparse string is not written.
 	SemanticsOfBounds
-	SemanticsOfCuts // LTRIM and XTRIM remove many elements in one change
+	SemanticsOfBulkTrim // LTRIM and XTRIM remove many elements in one change
 
-	// SemanticsOfFollowing lets a group follow a server of Redis: see sm.Followed.
-	SemanticsOfFollowing
-	SemanticsOfUsers   // users of the whole cluster, and scripts that run for them
-	SemanticsOfOrigins // entries name the clients of their requests, and the state keeps for each revision the one that made it
+	// SemanticsOfReplicaGroups lets a group replicate from a Redis server: see sm.ReplicationSource.
+	SemanticsOfReplicaGroups
+	SemanticsOfUsers   // users that are shared by the whole group, and scripts that run with their permissions
+	SemanticsOfOrigins // entries name the clients of their requests, and the state records the client of each revision
 
 	// SemanticsOfNewerStreams has the options and commands on streams that Redis 7.0 does not have: deleting an entry can remove it from
 	// groups, or be refused while a group needs it; producers can send an entry again without adding it twice; and XREADGROUP can claim
 	// idle entries.
 	SemanticsOfNewerStreams
 
-	// SemanticsOfWork bounds the steps of a request: see Budget. What a script writes is bounded whoever runs it. The rights
-	// for LEASE REVOKE are checked where it is applied.
+	// SemanticsOfWork limits the steps of a request: see Budget. The writes of a script are bounded regardless of what runs it. The permissions for LEASE REVOKE are checked in apply.
 	SemanticsOfWork
 
-	// SemanticsOfScriptCosts counts all work and memory of scripts, limits what they cost to compile, and gives them the table server.
+	// SemanticsOfScriptCosts counts all work and memory of scripts, limits the cost of compiling them, and gives them the Lua table "server".
 	SemanticsOfScriptCosts
 
 	// SemanticsOfRedis8 makes the newer commands on streams do what redis-server 8 does. It has XIDMPRECORD, RESTORE of streams of Redis 8.6
@@ -54,20 +49,19 @@ const (
 
 	SemanticsOfShards // a group can be one of several shards: see sm.SlotsCommand
 
-	// SemanticsOfTxn has TXN and the writes of etcd's clients. A key that gets a value of another type begins a generation.
+	// SemanticsOfTxn has TXN and the writes of etcd clients. A key that gets a value of another type starts a new generation.
 	SemanticsOfTxn
 
-	// SemanticsOfDrafts lets large requests run beside the log: see package large.
-	SemanticsOfDrafts
+	// SemanticsOfStagedKeys lets large requests run in the background: see package large.
+	SemanticsOfStagedKeys
 
-	// SemanticsOfLongStrings has drafts of strings, and writes a long string again less often: see mvcc.Tx.PatchLong.
+	// SemanticsOfLongStrings has staged strings, and rewrites a long string less often: see mvcc.Tx.PatchLong.
 	SemanticsOfLongStrings
 
-	// SemanticsOfCopies lets a group follow another group, and has the log of changes say when slots come and go.
+	// SemanticsOfCopies lets a group replicate from another group, and reports slot moves in the change feed.
 	SemanticsOfCopies
 
-	// SemanticsOfLongPops removes very many items of a list in one change. A trial counts all members that a pop takes, even if they are the
-	// whole key. The last edits of a result are never refused.
+	// SemanticsOfLongPops removes very many items of a list in one change. A bounded attempt counts all members that a pop removes, even if they are the whole key. The last edits of a result are never refused.
 	SemanticsOfLongPops
 
 	// SemanticsOfRelease4 has all changes between the releases 0.3.0 and 0.4.0. CHANGELOG.md lists those that users notice.
@@ -79,18 +73,17 @@ const (
 // SemanticsNewest is the newest version that this program knows.
 const SemanticsNewest = semanticsEnd - 1
 
-// PutInForce sets the version that commands ask for. Only the state machine calls it, when its log says so. The caller holds the store's lock,
-// or is the only user of the Space.
-func (s *Space) PutInForce(v Semantics) { s.semantics = v }
+// SetSemantics sets the version in force. Only the state machine calls it, as directed by the log. The caller holds the store's lock, or is the only user of the Space.
+func (s *Space) SetSemantics(v Semantics) { s.semantics = v }
 
-// Since reports whether a version, or a later one, is in force at this place of the log.
+// Since reports whether a version, or a later one, is in force at this position of the log.
 func (tx *Tx) Since(v Semantics) bool { return tx.space.semantics >= v }
 
-// Since reports whether a version, or a later one, is in force. A view of the past goes by today's version.
+// Since reports whether a version, or a later one, is in force. A historical view uses the current version.
 func (v *View) Since(version Semantics) bool { return v.space.semantics >= version }
 
 // Semantics returns the version in force, for comparison with the version that a command needs.
 func (tx *Tx) Semantics() Semantics { return tx.space.semantics }
 
-// Semantics returns the version in force. For a view of the past it is today's version as well.
+// Semantics returns the version in force. A historical view uses the current version.
 func (v *View) Semantics() Semantics { return v.space.semantics }

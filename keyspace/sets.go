@@ -10,7 +10,7 @@ import (
 // A member of a set is an element of that name. If a set has only integers, and not too many, Redis stores it as an intset and returns the
 // members in numerical order. So does this program.
 
-// Set is the set at a key, for changes.
+// Set is a handle for changing the set at a key.
 type Set struct{ elements }
 
 // SetAt returns the set at key, which may be absent; ErrWrongType if it is another type.
@@ -27,12 +27,12 @@ func (s *Set) Add(name []byte) bool {
 	ints := !s.live || s.it.Hint == HintCompact
 	if ints {
 		if _, ints = ParseInt(name); !ints {
-			s.large()
+			s.markLarge()
 		}
 	}
 	s.put(mvcc.Element{Name: name})
 	if ints && int64(s.Len()) > s.tx.space.limits.setInts {
-		s.large()
+		s.markLarge()
 	}
 	return true
 }
@@ -50,26 +50,25 @@ func (s *Set) Pop(n int) [][]byte {
 	list := make([][]byte, 0, n)
 	if n > 0 && n == s.Len() {
 		names := arenaFor(n)
-		s.now().Ascend(0, func(e *mvcc.Element) bool {
+		s.collection().Ascend(0, func(e *mvcc.Element) bool {
 			list = append(list, names.copy(e.Name))
 			return true
 		})
-		s.end()
+		s.deleteKey()
 		return list
 	}
 	s.Reserve(n)
 	for range n {
 		list = append(list, s.tx.mv.RemoveAt(&s.it, s.tx.rng.below(s.Len())).Name)
 	}
-	if n > 0 && s.Len()*popMoves <= n {
+	if n > 0 && s.Len()*popRebuildRatio <= n {
 		s.shrink()
 	}
 	return list
 }
 
-// popMoves matters when Redis pops many members: if they are more than popMoves times those that remain, it makes a new set of the remaining
-// ones, which may be compact again.
-const popMoves = 5
+// popRebuildRatio mirrors Redis: if a pop removes at least this many times as many members as remain, Redis builds a new set from the remaining ones, which may be compact again.
+const popRebuildRatio = 5
 
 // shrink gives the set its compact form if that fits.
 func (s *Set) shrink() {
@@ -87,12 +86,12 @@ func (s *Set) shrink() {
 	}
 }
 
-// Members returns the present members of the set. They are valid until its next change.
+// Members returns the current members of the set. They are valid until its next change.
 func (s *Set) Members() Members {
 	if !s.live {
 		return Members{}
 	}
-	return Members{c: s.searched(), there: true, ints: s.it.Hint == HintCompact, work: s.tx.work, linear: s.tx.Since(SemanticsOfWork)}
+	return Members{c: s.collectionForScan(), exists: true, ints: s.it.Hint == HintCompact, work: s.tx.work, linear: s.tx.Since(SemanticsOfWork)}
 }
 
 // StoreSet replaces the value of key by a set of those members, and raises the event. The names must be different, and must not alias the old
@@ -106,7 +105,7 @@ func (tx *Tx) StoreSet(key []byte, names [][]byte, event string) {
 	}
 	tx.beginStore(len(names))
 	e := tx.newElements(key, mvcc.Set)
-	e.make(tx.space.limits.set(names))
+	e.create(tx.space.limits.setHint(names))
 	for _, name := range names {
 		e.put(mvcc.Element{Name: name})
 	}
@@ -116,9 +115,9 @@ func (tx *Tx) StoreSet(key []byte, names [][]byte, event string) {
 // Members is a set for reading. The zero value stands for an absent key.
 type Members struct {
 	c      mvcc.Collection
-	there  bool
+	exists bool
 	ints   bool // all are integers, and Redis would return them in numerical order
-	linear bool // combinations take the ways of SemanticsOfWork, which give the same results in fewer steps
+	linear bool // use the algorithms of SemanticsOfWork, which give the same results in fewer steps
 	work   meter
 }
 
@@ -131,16 +130,16 @@ func (v *View) SetAt(key []byte) (Members, error) {
 	if it.Type != mvcc.Set {
 		return Members{}, ErrWrongType
 	}
-	v.noteUse(it)
-	return Members{c: v.open(it), there: true, ints: it.Hint == HintCompact, work: v.work, linear: v.Since(SemanticsOfWork)}, nil
+	v.recordAccess(it)
+	return Members{c: v.openCollection(it), exists: true, ints: it.Hint == HintCompact, work: v.work, linear: v.Since(SemanticsOfWork)}, nil
 }
 
 // Exists reports whether the key exists.
-func (m *Members) Exists() bool { return m.there }
+func (m *Members) Exists() bool { return m.exists }
 
 // Len returns the number of members.
 func (m *Members) Len() int {
-	if !m.there {
+	if !m.exists {
 		return 0
 	}
 	return m.c.Len()
@@ -148,19 +147,19 @@ func (m *Members) Len() int {
 
 // Has reports whether name is a member.
 func (m *Members) Has(name []byte) bool {
-	if !m.there {
+	if !m.exists {
 		return false
 	}
-	m.work.lookUp(1)
-	m.work.name(name)
-	if m.c.Len() >= longMin { // the tree is deeper, and not in the processor's cache
-		m.work.more(stepsOfLookup)
+	m.work.chargeLookups(1)
+	m.work.chargeName(name)
+	if m.c.Len() >= longMin { // the tree is deeper, and not in the CPU cache
+		m.work.chargeBudgeted(stepsPerLookup)
 	}
 	_, ok := m.c.Lookup(name)
 	return ok
 }
 
-// At returns the member of that number, which must be below Len.
+// At returns the member with index i, which must be below Len.
 func (m *Members) At(i int) []byte {
 	e, _ := m.c.At(i)
 	return e.Name
@@ -169,7 +168,7 @@ func (m *Members) At(i int) []byte {
 // All calls fn with the members until fn returns false. Integers come in numerical order.
 func (m *Members) All(fn func(name []byte) bool) {
 	switch {
-	case !m.there:
+	case !m.exists:
 	case m.ints:
 		list := make([][]byte, 0, m.Len())
 		m.each(func(name []byte) bool {
@@ -183,10 +182,10 @@ func (m *Members) All(fn func(name []byte) bool) {
 }
 
 func (m *Members) each(fn func(name []byte) bool) {
-	if m.there {
+	if m.exists {
 		m.c.Ascend(0, func(e *mvcc.Element) bool {
-			m.work.walk(1)
-			m.work.name(e.Name)
+			m.work.chargeWalk(1)
+			m.work.chargeName(e.Name)
 			return fn(e.Name)
 		})
 	}
@@ -214,7 +213,7 @@ func inOrder(names [][]byte, fn func(name []byte) bool) {
 // Scan calls fn with about count members from the cursor on, and returns the next cursor, like mvcc.Collection's Scan. A set of integers is
 // returned as a whole.
 func (m *Members) Scan(cursor uint64, count int, fn func(name []byte)) (next uint64) {
-	if !m.there || m.ints {
+	if !m.exists || m.ints {
 		m.All(func(name []byte) bool {
 			fn(name)
 			return true

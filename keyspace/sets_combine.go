@@ -25,34 +25,33 @@ func Inter(sets []Members, fn func(name []byte) bool) {
 
 // distinct returns a copy of sets without those that were named before.
 func distinct(sets []Members) []Members {
-	met := map[mvcc.Revision]bool{}
+	seen := map[mvcc.Revision]bool{}
 	return slices.DeleteFunc(slices.Clone(sets), func(m Members) bool {
-		again := m.linear && met[m.c.ID]
-		met[m.c.ID] = true
-		return again
+		duplicate := m.linear && seen[m.c.ID]
+		seen[m.c.ID] = true
+		return duplicate
 	})
 }
 
-// diffLookups is the number of sets in which a difference always looks up each member of the first. It walks over further sets if they are
-// smaller than the first. So the work follows the sum of the sizes, and not their product.
+// diffLookups is the number of sets in which a difference always looks up each member of the first set. It scans any further sets that are smaller than the first. So the work is proportional to the sum of the sizes, and not to their product.
 const diffLookups = 4
 
 // Diff finds the members of the first set that no other set has.
 func Diff(sets []Members, fn func(name []byte) bool) {
-	others := slices.DeleteFunc(distinct(sets[1:]), func(m Members) bool { return !m.there })
+	others := slices.DeleteFunc(distinct(sets[1:]), func(m Members) bool { return !m.exists })
 	slices.SortStableFunc(others, func(a, b Members) int { return b.Len() - a.Len() })
-	gone := map[string]bool{}
+	excluded := map[string]bool{}
 	for n := len(others); sets[0].linear && n > diffLookups && others[n-1].Len() < sets[0].Len(); n-- {
 		others[n-1].each(func(name []byte) bool {
 			if sets[0].Has(name) {
-				gone[string(name)] = true
+				excluded[string(name)] = true
 			}
 			return true
 		})
 		others = others[:n-1]
 	}
 	sets[0].All(func(name []byte) bool {
-		if gone[string(name)] {
+		if excluded[string(name)] {
 			return true
 		}
 		for i := range others {
@@ -69,7 +68,7 @@ const unionLookups = 4
 
 // Union finds the members of all sets together. If all are integers, they come in numerical order.
 func Union(sets []Members, fn func(name []byte) bool) {
-	sets = slices.DeleteFunc(distinct(sets), func(m Members) bool { return !m.there })
+	sets = slices.DeleteFunc(distinct(sets), func(m Members) bool { return !m.exists })
 	if slices.ContainsFunc(sets, func(m Members) bool { return !m.ints }) {
 		unionEach(sets, fn)
 		return
@@ -84,15 +83,15 @@ func Union(sets []Members, fn func(name []byte) bool) {
 
 func unionEach(sets []Members, fn func(name []byte) bool) {
 	slices.SortStableFunc(sets, func(a, b Members) int { return b.Len() - a.Len() })
-	met := map[string]bool{}
+	seen := map[string]bool{}
 	more := true
 	for i := range sets {
 		sets[i].each(func(name []byte) bool {
 			if i > unionLookups {
-				if met[string(name)] {
+				if seen[string(name)] {
 					return true
 				}
-				met[string(name)] = true
+				seen[string(name)] = true
 			}
 			for j := range min(i, unionLookups+1) {
 				if sets[j].Has(name) {
@@ -113,7 +112,7 @@ func CombineNames(how Combine, sets []Members) [][]byte {
 	var list [][]byte
 	var names arena
 	how(sets, func(name []byte) bool {
-		list = grown(list, names.copy(name))
+		list = appendYielding(list, names.copy(name))
 		return true
 	})
 	return list

@@ -15,19 +15,19 @@ import (
 // ErrSortNumber means that an element, or the value that it is sorted by, is not a number.
 var ErrSortNumber = errors.New("keyspace: sort by what is no number")
 
-// Sorting says what SORT does with the elements of a list, set or sorted set. The zero value sorts them as numbers and returns all.
-type Sorting struct {
+// SortOptions says what SORT does with the elements of a list, set or sorted set. The zero value sorts them as numbers and returns all.
+type SortOptions struct {
 	By         []byte   // a pattern of keys to sort by; nil sorts by the elements. Without a * in it, nothing is sorted
 	Get        [][]byte // patterns of keys whose values are returned; if there is none, the elements are
 	Offset     int64
 	Count      int64 // negative means all
 	Descending bool
 	Alpha      bool
-	Stable     bool // the result is stored
-	Ordered    bool // a set that is not to be sorted is sorted as text: what is stored or given to scripts has an order
+	Stored     bool // the result is stored
+	Ordered    bool // sort an unsorted set as text, because results that are stored or given to scripts need a defined order
 }
 
-// What a sortItem and a string of the result count for, in bytes, on any machine.
+// The memory charged for a sortItem and for a string of the result, in bytes. It is the same on every architecture.
 const (
 	sortItemBytes = 56
 	sliceBytes    = 24
@@ -40,33 +40,33 @@ const sortResultBytes = 2 * sliceBytes
 type sortItem struct {
 	item  []byte
 	by    []byte  // with Alpha; nil if there is no such key
-	score float64 // with Alpha, the first bytes of by, which decide most comparisons without a look at it
+	score float64 // with Alpha, the first bytes of by, which decide most comparisons without reading by
 	rank  int     // before the sort; equal elements keep their order
 }
 
 // Sort returns the elements of the list, set or sorted set at key in order, or what Get makes of them, with nil for a missing key. The errors
 // are ErrWrongType and ErrSortNumber. The result is valid as long as the view.
-func (v *View) Sort(key []byte, s Sorting) ([][]byte, error) {
-	if !v.Pauses || len(s.Get) == 0 && s.By == nil {
+func (v *View) Sort(key []byte, s SortOptions) ([][]byte, error) {
+	if !v.MayPause || len(s.Get) == 0 && s.By == nil {
 		return v.sort(key, s)
 	}
 	// Other keys are read between pauses, so all reads must be of one revision.
-	if p, ok := v.pin(); ok {
+	if p, ok := v.withFixedRevision(); ok {
 		list, err := p.sort(key, s)
 		if v.need, v.lookups = v.need|p.need, p.lookups; p.mv.Err() == nil {
 			return list, err
 		}
-		if v.past || v.pinned {
-			return nil, mvcc.ErrCompacted // compaction passed the view meanwhile
+		if v.historical || v.fixedRevision {
+			return nil, mvcc.ErrCompacted // the view's revision was compacted during a pause
 		}
 	}
-	v.Release() // results that are not held may not be used without the lock any more
-	v.Pauses = false
-	defer func() { v.Pauses = true }()
+	v.Release() // the retry keeps the lock throughout, because its results are not pinned
+	v.MayPause = false
+	defer func() { v.MayPause = true }()
 	return v.sort(key, s)
 }
 
-func (v *View) sort(key []byte, s Sorting) ([][]byte, error) {
+func (v *View) sort(key []byte, s SortOptions) ([][]byte, error) {
 	it, ok := v.Lookup(key)
 	if !ok {
 		return nil, nil
@@ -74,38 +74,38 @@ func (v *View) sort(key []byte, s Sorting) ([][]byte, error) {
 	if it.Type != mvcc.List && it.Type != mvcc.Set && it.Type != mvcc.ZSet {
 		return nil, ErrWrongType
 	}
-	v.noteUse(it)
-	c, err := v.hold(it)
-	if err != nil || v.Long(c.Len()) {
+	v.recordAccess(it)
+	c, err := v.pinCollection(it)
+	if err != nil || v.DeferLongRead(c.Len()) {
 		return nil, err
 	}
 	if s.By != nil || len(s.Get) > 0 {
-		v.searchKeys()
+		v.grantKeyScan()
 	}
-	as := s.By != nil && !bytes.ContainsRune(s.By, '*')
-	if as && it.Type == mvcc.Set && s.Ordered {
-		as, s.Alpha, s.By = false, true, nil
+	unsorted := s.By != nil && !bytes.ContainsRune(s.By, '*')
+	if unsorted && it.Type == mvcc.Set && s.Ordered {
+		unsorted, s.Alpha, s.By = false, true, nil
 	}
 	var list []sortItem
-	v.UnlockedFor(c.Len(), func() { list = v.sortItems(&c, it.Type, as && s.Descending) })
-	if !as {
+	v.UnlockedFor(c.Len(), func() { list = v.sortItems(&c, it.Type, unsorted && s.Descending) })
+	if !unsorted {
 		if s.By == nil {
-			v.UnlockedFor(len(list), func() { err = v.weigh(list, &s) })
+			v.UnlockedFor(len(list), func() { err = v.computeWeights(list, &s) })
 		} else {
-			err = v.weigh(list, &s)
+			err = v.computeWeights(list, &s)
 		}
 		if err != nil {
 			return nil, err
 		}
-		v.Walked(len(list) * bits.Len(uint(len(list)))) // comparisons
-		v.Apart(func() { sortFirst(list, s.end(len(list)), s.compare) })
+		v.ChargeWalk(len(list) * bits.Len(uint(len(list)))) // comparisons
+		v.UnlockedIfPinned(func() { sortFirst(list, s.end(len(list)), s.compare) })
 	}
-	return v.sorted(s.window(list), s.Get), nil
+	return v.sortResult(s.window(list), s.Get), nil
 }
 
 // sortItems returns the elements in their own order, or in reverse.
 func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortItem {
-	v.allowance.Take(c.Len() * sortItemBytes)
+	v.allowance.Charge(c.Len() * sortItemBytes)
 	list := make([]sortItem, 0, c.Len())
 	tree := c.Tree
 	if t == mvcc.ZSet {
@@ -116,7 +116,7 @@ func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortI
 		if t == mvcc.List {
 			item = v.ElementValue(c, e)
 		}
-		v.work.name(item)
+		v.work.chargeName(item)
 		list = append(list, sortItem{item: item, rank: len(list)})
 		return true
 	})
@@ -126,19 +126,19 @@ func (v *View) sortItems(c *mvcc.Collection, t mvcc.Type, backward bool) []sortI
 	return list
 }
 
-// weigh finds the value by which each element is sorted. An element whose key is missing has the lowest weight.
-func (v *View) weigh(list []sortItem, s *Sorting) error {
+// computeWeights finds the value by which each element is sorted. An element whose key is missing has the lowest weight.
+func (v *View) computeWeights(list []sortItem, s *SortOptions) error {
 	for i := range list {
 		by := list[i].item
 		if s.By != nil {
-			if v.turn(i) != nil {
+			if v.pausePeriodically(i) != nil {
 				return nil
 			}
 			if by = v.byPattern(s.By, by); by == nil {
 				continue
 			}
 		}
-		v.work.more(stepsOfSort + (len(by)+len(list[i].item))/bytesOfStep)
+		v.work.chargeBudgeted(stepsPerSortedItem + (len(by)+len(list[i].item))/bytesPerStep)
 		if s.Alpha {
 			list[i].by, list[i].score = s.sortText(by)
 			continue
@@ -162,13 +162,12 @@ func sortScore(b []byte) (float64, bool) {
 	return f, n == len(b) && !outside && !math.IsNaN(f)
 }
 
-// sortText returns the part of a text that is compared, and its first six bytes as a number. The number is 0 only for a missing key, which so
-// comes before all others.
-func (s *Sorting) sortText(by []byte) ([]byte, float64) {
+// sortText returns the part of a text that is compared, and its first six bytes as a number. The number is 0 only for a missing key, which therefore sorts first.
+func (s *SortOptions) sortText(by []byte) ([]byte, float64) {
 	if by == nil {
 		return nil, 0
 	}
-	if !s.Stable { // like C's strcoll, which ends at a zero byte
+	if !s.Stored { // like C's strcoll, which ends at a zero byte
 		by, _, _ = bytes.Cut(by, []byte{0})
 	}
 	var first [8]byte
@@ -176,7 +175,7 @@ func (s *Sorting) sortText(by []byte) ([]byte, float64) {
 	return by, float64(binary.BigEndian.Uint64(first[:]) + 1)
 }
 
-func (s *Sorting) compare(a, b sortItem) int {
+func (s *SortOptions) compare(a, b sortItem) int {
 	order := cmp.Compare(a.score, b.score)
 	switch {
 	case order != 0:
@@ -195,24 +194,24 @@ func (s *Sorting) compare(a, b sortItem) int {
 }
 
 // window returns the elements that LIMIT selects.
-func (s *Sorting) window(list []sortItem) []sortItem {
+func (s *SortOptions) window(list []sortItem) []sortItem {
 	return list[min(max(s.Offset, 0), int64(len(list))):s.end(len(list))]
 }
 
-// end returns where the elements that LIMIT selects end, of n.
-func (s *Sorting) end(n int) int {
+// end returns the index after the last element that LIMIT selects from n elements.
+func (s *SortOptions) end(n int) int {
 	if start := min(max(s.Offset, 0), int64(n)); s.Count >= 0 && s.Count < int64(n)-start {
 		return int(start + s.Count)
 	}
 	return n
 }
 
-// sortFirst brings the least n items to the front, in order. The rest of the list is undefined afterwards.
+// sortFirst moves the n smallest items to the front, in order. The rest of the list is undefined afterwards.
 func sortFirst[T any](list []T, n int, compare func(a, b T) int) {
 	if n == 0 {
 		return
 	}
-	have := min(2*n, len(list)) // the first of them are sorted, and the others are candidates
+	have := min(2*n, len(list)) // list[:n] is sorted, and list[n:have] holds candidates
 	slices.SortFunc(list[:have], compare)
 	rest := list[have:]
 	have = n
@@ -230,12 +229,12 @@ func sortFirst[T any](list []T, n int, compare func(a, b T) int) {
 	}
 }
 
-func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
+func (v *View) sortResult(list []sortItem, get [][]byte) [][]byte {
 	for range get { // one by one, since the product of both may overflow
-		v.allowance.Take(len(list) * sliceBytes)
+		v.allowance.Charge(len(list) * sliceBytes)
 	}
-	if v.Fork() != nil { // its allowance has no bound, and its monitor has to see the whole allocation
-		v.allowance.Allocates(len(list) * len(get) * sortResultBytes)
+	if v.Scratch() != nil { // the allowance is unlimited there, and the Monitor has to see the whole allocation
+		v.allowance.NoteAllocation(len(list) * len(get) * sortResultBytes)
 	}
 	var out [][]byte
 	v.UnlockedFor(len(list), func() {
@@ -248,7 +247,7 @@ func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
 		return out
 	}
 	for i, it := range list {
-		if v.turn(i) != nil {
+		if v.pausePeriodically(i) != nil {
 			return nil
 		}
 		for _, pattern := range get {
@@ -261,7 +260,7 @@ func (v *View) sorted(list []sortItem, get [][]byte) [][]byte {
 // byPattern returns the string at the key that the pattern makes of an element, or the field of a hash if the pattern has "->". It returns nil
 // if there is none. "#" stands for the element itself.
 func (v *View) byPattern(pattern, item []byte) []byte {
-	v.work.more(stepsOfWalk + (len(pattern)+len(item))/bytesCopiedOfStep)
+	v.work.chargeBudgeted(stepsPerVisit + (len(pattern)+len(item))/bytesCopiedPerStep)
 	if string(pattern) == "#" {
 		return item
 	}
@@ -274,11 +273,11 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 		after, field = after[:i], after[i+2:]
 	}
 	key := slices.Concat(before, item, after)
-	v.work.lookUp(1)
+	v.work.chargeLookups(1)
 	if field == nil {
 		if value, ok, err := v.String(key); ok && err == nil {
-			v.Read(len(value))
-			return v.stay(value)
+			v.ChargeRead(len(value))
+			return v.stableBytes(value)
 		}
 		return nil
 	}
@@ -286,21 +285,21 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 	if !ok || it.Type != mvcc.Hash {
 		return nil
 	}
-	v.noteUse(it)
-	c, err := v.mv.PastCollection(it) // not held, since there may be as many as there are elements
+	v.recordAccess(it)
+	c, err := v.mv.HistoricalCollection(it) // not pinned, because there may be one hash for each element
 	if err != nil {
 		panic(&DiskError{err})
 	}
 	e, ok := c.Lookup(field)
-	if !ok || e.Deadline != 0 && !v.before(e.Deadline) {
+	if !ok || e.Deadline != 0 && !v.notExpired(e.Deadline) {
 		return nil
 	}
-	v.work.more(stepsOfLookup + e.Len()/bytesOfStep)
-	return v.stay(v.ElementValue(&c, &e))
+	v.work.chargeBudgeted(stepsPerLookup + e.Len()/bytesPerStep)
+	return v.stableBytes(v.ElementValue(&c, &e))
 }
 
-// turn pauses every few elements. It returns an error if compaction passed the view meanwhile; then the caller begins again.
-func (v *View) turn(i int) error {
+// pausePeriodically pauses every few elements. It returns an error if the view's revision was compacted in the meantime; the caller then starts again.
+func (v *View) pausePeriodically(i int) error {
 	if i%pauseEvery == pauseEvery-1 {
 		v.pause()
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// Errors of operations on keys. command gives them Redis' texts.
+// Errors of operations on keys. Package command maps them to Redis' error texts.
 var (
 	// ErrWrongType means that the key holds another data type.
 	ErrWrongType = errors.New("keyspace: wrong type")
@@ -25,46 +25,46 @@ var (
 	ErrLeaseExists = errors.New("keyspace: lease exists")
 )
 
-// databasesDefault is the number of databases unless the cluster's directive sets another.
+// databasesDefault is the number of databases unless the group's directive sets another.
 const databasesDefault = 16
 
-// Space joins the store with the deadlines of its keys. The applier owns it. Readers use a View under the store's read lock.
+// Space combines the store with the state derived from it, such as deadlines, leases, directives and scripts. The applier owns it. Readers use a View under the store's read lock.
 type Space struct {
 	Store     *mvcc.Store
 	Leases    *lease.Table // shared leases, and the attached keys by keyspace
 	Databases uint32       // number of databases, the same on every replica; changes only under the store's lock
 
-	Expired uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
-	Dropped uint64 // collections deleted, likewise. Compaction frees their elements later
-	Evicted uint64 // and those evicted for maxmemory
+	Expired            uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
+	DroppedCollections uint64 // collections deleted since Open; compaction frees their elements later
+	Evicted            uint64 // keys evicted for maxmemory since Open
 
 	dumpers sync.Pool // of *rdb.Dumper
 
-	Uses *Uses // of keys, as this node counts them; nil means Redis' defaults
+	Access *AccessTracking // this node's settings; nil means Redis' defaults
 
-	due    deadlines
-	lost   leaseless
-	fields fieldDeadlines
-	tx     Tx     // reused: one request is applied at a time
-	budget Budget // of tx
-	entry  []byte // buffer for an entry of a stream, for the same reason
+	keyDeadlines   deadlines
+	orphans        orphanedKeys
+	fieldDeadlines fieldDeadlines
+	tx             Tx     // reused: one request is applied at a time
+	budget         Budget // of tx
+	entryBuf       []byte // reused buffer for encoding a stream entry
 
 	semantics Semantics         // in force, the same on every replica; changes only under the store's lock
-	config    map[string]string // directives of the whole cluster
-	limits    compactLimits     // the directives among them that limit compact forms
-	bounds    bounds            // and those that limit requests
-	etcd      etcdFacts         // and those about etcd's clients
+	config    map[string]string // directives of the whole group
+	limits    compactLimits     // parsed from config
+	bounds    bounds            // parsed from config
+	etcd      etcdState         // parsed from config
 	texts     texts             // scripts and libraries of functions
 	users     users
 
-	scriptLimits ScriptLimits
-	micros       int64 // the time that a script got last
+	scriptLimits     ScriptLimits
+	lastScriptMicros int64 // the last time that was given to a script
 
-	classes Class // of the cluster's notify-keyspace-events
-	hearing bool  // this node has subscribers; under the store's lock
-	news    news
+	notifyClasses  Class // parsed from notify-keyspace-events
+	hasSubscribers bool  // on this node; changes only under the store's lock
+	messages       messageQueue
 
-	slots      *slot.Table // nil if the group is alone; changes only under the store's lock
+	slots      *slot.Table // nil if the group is not a shard; changes only under the store's lock
 	foreign    *slot.Set   // slots.Foreign()
 	relayed    []string    // see Tx.Relay
 	relayBytes int
@@ -72,20 +72,20 @@ type Space struct {
 
 	origins *origins.Log // of revisions
 
-	kept keptSet
+	pinned pinRegistry
 
-	ahead   mvcc.Prefetcher
-	scratch []byte        // buffer for building values before they are stored
-	pending PendingEditor // the editor of all requests: one is applied at a time
+	prefetcher    mvcc.Prefetcher
+	valueBuf      []byte        // buffer for building values before they are stored
+	pendingEditor PendingEditor // reused: one request is applied at a time
 
 	locks []databaseLock // change only under the store's lock
 
-	fork *Fork // nil for the real keys
+	scratch *ScratchSpace // nil unless this Space belongs to a background request
 }
 
-// Open rebuilds the deadlines from the store, with one walk over the keys. The newest semantics are in force until PutInForce is called.
+// Open rebuilds the deadlines from the store, with one walk over the keys. The newest semantics are in force until SetSemantics is called.
 func Open(store *mvcc.Store) *Space {
-	s := &Space{Store: store, Leases: lease.NewTable(), Databases: databasesDefault, semantics: SemanticsNewest, due: newDeadlines(), lost: leaseless{}, fields: newFieldDeadlines(), limits: defaultLimits(), bounds: boundsOf(nil), scriptLimits: defaultScriptLimits()}
+	s := &Space{Store: store, Leases: lease.NewTable(), Databases: databasesDefault, semantics: SemanticsNewest, keyDeadlines: newDeadlines(), orphans: orphanedKeys{}, fieldDeadlines: newFieldDeadlines(), limits: defaultLimits(), bounds: boundsOf(nil), scriptLimits: defaultScriptLimits()}
 	s.loadConfig()
 	s.loadTexts()
 	s.loadUsers()
@@ -97,10 +97,10 @@ func Open(store *mvcc.Store) *Space {
 	return s
 }
 
-// NextDeadline returns the earliest deadline in milliseconds of log time, be it a private one of a key or field, or that of a shared lease.
+// NextDeadline returns the earliest deadline of any key, field or shared lease, in milliseconds of log time.
 func (s *Space) NextDeadline() (deadline int64, ok bool) {
-	deadline, ok = s.due.next()
-	if field, some := s.fields.next(); some && (!ok || field < deadline) {
+	deadline, ok = s.keyDeadlines.next()
+	if field, some := s.fieldDeadlines.next(); some && (!ok || field < deadline) {
 		deadline, ok = field, true
 	}
 	if shared, some := s.Leases.Next(); some && (!ok || shared < deadline) {
@@ -112,7 +112,7 @@ func (s *Space) NextDeadline() (deadline int64, ok bool) {
 // Volatile returns the number of keys with a private deadline.
 func (s *Space) Volatile() int {
 	n := 0
-	for _, q := range s.due.queues {
+	for _, q := range s.keyDeadlines.queues {
 		n += q.Len()
 	}
 	return n
@@ -120,15 +120,15 @@ func (s *Space) Volatile() int {
 
 // track updates a key's deadline and its attachment to a lease after a change.
 func (s *Space) track(c *mvcc.Change) {
-	s.followFields(c)
+	s.refreshFieldDeadlines(c)
 	if c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete {
 		return
 	}
 	if c.Existed {
-		s.unhang(c.Keyspace, c.Ref, c.Old)
+		s.unregisterExpiry(c.Keyspace, c.Ref, c.Old)
 	}
 	if c.Kind == mvcc.ChangePut {
-		s.hang(c.Keyspace, c.Ref, c.New)
+		s.registerExpiry(c.Keyspace, c.Ref, c.New)
 	}
 }
 
@@ -138,47 +138,46 @@ func (s *Space) untrack(c *mvcc.Change) {
 		return
 	}
 	if c.Kind == mvcc.ChangePut {
-		s.unhang(c.Keyspace, c.Ref, c.New)
+		s.unregisterExpiry(c.Keyspace, c.Ref, c.New)
 	}
 	if c.Existed {
-		s.hang(c.Keyspace, c.Ref, c.Old)
+		s.registerExpiry(c.Keyspace, c.Ref, c.Old)
 	}
 }
 
-func (s *Space) hang(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
+func (s *Space) registerExpiry(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
 	switch {
 	case a.Lease != 0:
 		s.Leases.Attach(a.Lease, uint32(ks), uint32(ref))
 	case a.Deadline != 0:
-		s.due.add(ks, a.Deadline, ref)
+		s.keyDeadlines.add(ks, a.Deadline, ref)
 	}
 }
 
-func (s *Space) unhang(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
+func (s *Space) unregisterExpiry(ks mvcc.Keyspace, ref mvcc.Ref, a mvcc.Attr) {
 	switch {
 	case a.Lease != 0:
 		s.Leases.Detach(a.Lease, uint32(ks), uint32(ref))
-		s.lost.forget(ks, ref)
+		s.orphans.remove(ks, ref)
 	case a.Deadline != 0:
-		s.due.remove(ks, a.Deadline, ref)
+		s.keyDeadlines.remove(ks, a.Deadline, ref)
 	}
 }
 
-// dropUnbound drops the deadlines in keyspaces to which no database is bound any more, all at once. No client sees their keys, and compaction
-// frees them.
+// dropUnbound drops all deadlines in keyspaces to which no database is bound any more. No client sees their keys, and compaction frees them.
 func (s *Space) dropUnbound() {
 	bound := map[mvcc.Keyspace]bool{}
-	for _, b := range s.Store.View().Expiring() {
+	for _, b := range s.Store.View().DatabasesWithStaging() {
 		bound[b.Keyspace] = true
 	}
-	for ks := range s.due.queues {
+	for ks := range s.keyDeadlines.queues {
 		if !bound[ks] {
-			delete(s.due.queues, ks)
+			delete(s.keyDeadlines.queues, ks)
 		}
 	}
-	for ks := range s.fields.queues {
+	for ks := range s.fieldDeadlines.queues {
 		if !bound[ks] {
-			s.fields.drop(ks)
+			s.fieldDeadlines.drop(ks)
 		}
 	}
 	for _, group := range s.Leases.Groups() {
@@ -188,16 +187,15 @@ func (s *Space) dropUnbound() {
 	}
 }
 
-// ended reports whether an item is past its own deadline, or has a lease that does not exist any more.
-func (s *Space) ended(a mvcc.Attr, now int64) bool {
+// isExpired reports whether an item's own deadline has passed, or its lease no longer exists.
+func (s *Space) isExpired(a mvcc.Attr, now int64) bool {
 	if a.Lease != 0 {
 		return s.Leases.Lookup(a.Lease) == nil
 	}
 	return a.Deadline != 0 && a.Deadline <= now
 }
 
-// deadline returns when an item ends: its own deadline or that of its lease; 0 means never. If the lease is gone, its keys are about to be
-// deleted in the same revision, so they end at once.
+// deadline returns when an item expires: its own deadline or that of its lease; 0 means never. If the lease no longer exists, its keys are about to be deleted in the same revision, so they expire at once.
 func (s *Space) deadline(a mvcc.Attr) int64 {
 	if a.Lease == 0 {
 		return a.Deadline

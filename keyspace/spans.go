@@ -7,7 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// KeySpan is the keys that are at least From and below To. An empty To is no limit. With One it is the key From alone.
+// KeySpan is the range of keys from From up to but not including To. An empty To means no upper limit. If One is set, the span is only the key From.
 type KeySpan struct {
 	From, To []byte
 	One      bool
@@ -21,19 +21,18 @@ func (s KeySpan) Has(key []byte) bool {
 	return bytes.Compare(key, s.From) >= 0 && (len(s.To) == 0 || bytes.Compare(key, s.To) < 0)
 }
 
-// ErrSpanInShard means that a range of keys was named in one of several shards.
+// ErrSpanInShard means that a key range was requested on a shard of a cluster.
 var ErrSpanInShard = errors.New("keyspace: range of keys in a shard")
 
-// entryBytes is the memory of one key in a reply, beside its name and value.
+// entryBytes is the memory of one key in a reply, in addition to its name and value.
 const entryBytes = 200
 
-// Strings calls fn with the first strings that are at least from and below to, in order. Key and Value stay valid as long as the view. It returns
-// the key of the first string beyond the limit, or nil. A view that pauses is pinned, and the error is mvcc.ErrCompacted if compaction passes it.
+// Strings calls fn with at most limit strings whose keys are at least from and below to, in order. Key and Value stay valid as long as the view. It returns the key of the first string beyond the limit, or nil. A view that may pause gets a fixed revision, and the error is mvcc.ErrCompacted if that revision is compacted.
 func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyond []byte, err error) {
 	if v.space.Slots() != nil {
 		return nil, ErrSpanInShard
 	}
-	pauses := v.Pauses && v.Pin()
+	pauses := v.MayPause && v.FixRevision()
 	for {
 		from = v.mv.Strings(v.ks, from, to, pauseEvery, func(it *mvcc.Item) bool {
 			if !v.live(it) {
@@ -43,8 +42,8 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 				beyond = bytes.Clone(it.Key)
 				return false
 			}
-			v.allowance.Take(entryBytes)
-			it.Key, it.Value = v.stay(it.Key), v.stay(v.Peek(*it))
+			v.allowance.Charge(entryBytes)
+			it.Key, it.Value = v.stableBytes(it.Key), v.stableBytes(v.Peek(*it))
 			fn(it)
 			return !it.Cold // a pause follows each read of the disk
 		})
@@ -57,8 +56,7 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 	}
 }
 
-// Strings calls fn with the strings of a span in order, until it returns false. fn must not write. Keys that the walk finds past their deadlines
-// are deleted.
+// Strings calls fn with the strings of a span in order, until it returns false. fn must not write. Expired keys that the scan finds are deleted.
 func (tx *Tx) Strings(s KeySpan, fn func(*mvcc.Item) bool) {
 	if s.One {
 		if it, ok := tx.Lookup(s.From); ok && it.Type == mvcc.String {
@@ -66,27 +64,27 @@ func (tx *Tx) Strings(s KeySpan, fn func(*mvcc.Item) bool) {
 		}
 		return
 	}
-	var ended [][]byte
+	var expired [][]byte
 	tx.mv.View().Between(tx.ks, s.From, s.To, func(it *mvcc.Item) bool {
-		if tx.work.walk(1); tx.space.ended(it.Attr, tx.passed) {
-			ended = append(ended, bytes.Clone(it.Key))
+		if tx.work.chargeWalk(1); tx.space.isExpired(it.Attr, tx.expiryTime) {
+			expired = append(expired, bytes.Clone(it.Key))
 			return true
 		}
 		return it.Type != mvcc.String || fn(it)
 	})
-	for _, key := range ended {
-		tx.end(tx.ks, key)
+	for _, key := range expired {
+		tx.deleteExpired(tx.ks, key)
 	}
 }
 
-// CountEntry counts a key of the reply, with n bytes of name and value, for the request's allowance and budget.
-func (tx *Tx) CountEntry(n int) {
-	tx.take(entryBytes + n)
-	tx.Copies(entryBytes + n)
+// ChargeEntry charges a key in the reply, with n bytes of name and value, to the request's allowance and budget.
+func (tx *Tx) ChargeEntry(n int) {
+	tx.chargeMemory(entryBytes + n)
+	tx.ChargeCopy(entryBytes + n)
 }
 
-// Reached returns the newest main revision, which is that of this request if it has changed something.
-func (tx *Tx) Reached() uint64 {
+// LatestRevision returns the newest main revision, which is that of this request if it has changed something.
+func (tx *Tx) LatestRevision() uint64 {
 	if next := tx.mv.Revision(); next.Sub > 0 {
 		return next.Main
 	}

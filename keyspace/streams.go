@@ -10,30 +10,28 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A stream is a collection whose elements are its entries, in the order of their ids: Major is the milliseconds, Name the sequence number. All
-// other data of a stream is on the side of the collection:
+// A stream is a collection whose elements are its entries, in ID order: Major is the milliseconds, and Name the sequence number. All other data of a stream is stored in the collection's meta elements:
 //
-//	Major       Name               Value
-//	1 head      ""                 the last id, and what was removed: streamHead
-//	2 shape     number             names of fields that entries share: see streams_entry.go
-//	3 group     name               what the group has read: StreamGroup
-//	4 consumer  group, name        when it was last active
-//	5 run       group, first id    entries that a consumer has not acknowledged: see streams_pending.go
-//	6 once      ""                 settings and counters of entries that are added once: see streams_once.go
-//	7 sent      producer, its id   the entry that a producer has added under an id of its own
-//	8 order     producer, entry    that id, by age
+//	Major              Name              Value
+//	1 head             ""                the last ID, and what was removed: streamHead
+//	2 shape            number            field names that entries share: see streams_entry.go
+//	3 group            name              what the group has read: StreamGroup
+//	4 consumer         group, name       when it was last active
+//	5 run              group, first ID   unacknowledged entries: see streams_pending.go
+//	6 idempotency      ""                settings and counters: see streams_idempotency.go
+//	7 producer ID      producer, its ID  the entry that the producer added under that ID
+//	8 producer order   producer, entry   that ID, ordered by age
 //
-// XADD writes one element. The head changes only when entries are removed. So the last id is the greater one of the head's and that of the
-// last entry. Majors and formats of values are on disk, so they never change.
+// XADD writes one element. The head changes only when entries are removed. So the last ID is the greater of the head's ID and that of the last entry. The majors and the formats of values are on disk, so they never change.
 const (
-	sideHead = iota + 1
-	sideShape
-	sideGroup
-	sideConsumer
-	sideRun
-	sideOnce
-	sideSent
-	sideOrder
+	metaHead = iota + 1
+	metaShape
+	metaGroup
+	metaConsumer
+	metaRun
+	metaIdempotency
+	metaProducerID
+	metaProducerOrder
 )
 
 // StreamID is the id of an entry. The zero id comes before all others.
@@ -54,8 +52,8 @@ func (id StreamID) Next() (StreamID, bool) {
 	return StreamID{millis, seq}, over == 0
 }
 
-// Before returns the preceding id; false for the first one.
-func (id StreamID) Before() (StreamID, bool) {
+// Prev returns the preceding id; false for the first one.
+func (id StreamID) Prev() (StreamID, bool) {
 	seq, borrow := bits.Sub64(id.Seq, 1, 0)
 	millis, under := bits.Sub64(id.Millis, 0, borrow)
 	return StreamID{millis, seq}, under == 0
@@ -93,8 +91,8 @@ func readSeq(b []byte) (seq uint64) {
 	return seq
 }
 
-// place returns the place of the entry as an element.
-func (id StreamID) place() mvcc.Element {
+// position returns an element with the Major and Name of the entry.
+func (id StreamID) position() mvcc.Element {
 	if id.Seq == 0 {
 		return mvcc.Element{Major: id.Millis}
 	}
@@ -103,17 +101,17 @@ func (id StreamID) place() mvcc.Element {
 
 func entryID(e *mvcc.Element) StreamID { return StreamID{e.Major, readSeq(e.Name)} }
 
-// streamHead is what a stream remembers of entries that it does not have any more.
+// streamHead records what is known about entries that the stream no longer has.
 type streamHead struct {
-	last    StreamID      // the last id is at least this one
-	deleted StreamID      // the greatest id that XDEL removed
-	removed uint64        // number of entries removed, from which the number ever added follows; it may wrap around
-	at      mvcc.Revision // time of the last removal
+	last       StreamID      // the last id is at least this one
+	maxDeleted StreamID      // the greatest id that XDEL removed
+	removed    uint64        // number of entries removed, from which the number ever added follows; it may wrap around
+	removedAt  mvcc.Revision // revision of the last removal
 }
 
 func (h *streamHead) append(dst []byte) []byte {
 	for _, n := range [...]uint64{
-		h.last.Millis, h.last.Seq, h.deleted.Millis, h.deleted.Seq, h.removed, h.at.Main, uint64(h.at.Sub),
+		h.last.Millis, h.last.Seq, h.maxDeleted.Millis, h.maxDeleted.Seq, h.removed, h.removedAt.Main, uint64(h.removedAt.Sub),
 	} {
 		dst = binary.AppendUvarint(dst, n)
 	}
@@ -121,31 +119,31 @@ func (h *streamHead) append(dst []byte) []byte {
 }
 
 func (h *streamHead) decode(b []byte) {
-	r := sideReader{b}
+	r := metaReader{b}
 	h.last = r.id()
-	h.deleted = r.id()
+	h.maxDeleted = r.id()
 	h.removed = r.number()
-	h.at = mvcc.Revision{Main: r.number(), Sub: uint32(r.number())}
+	h.removedAt = mvcc.Revision{Main: r.number(), Sub: uint32(r.number())}
 }
 
-// sideReader decodes values of a stream's side. This program wrote them, so a missing field is zero.
-type sideReader struct{ b []byte }
+// metaReader decodes the values of a stream's meta elements. This program wrote them, so a missing field is read as zero.
+type metaReader struct{ b []byte }
 
-func (r *sideReader) number() uint64 {
+func (r *metaReader) number() uint64 {
 	n, size := binary.Uvarint(r.b)
 	r.b = r.b[max(size, 0):]
 	return n
 }
 
-func (r *sideReader) signed() int64 {
+func (r *metaReader) signed() int64 {
 	n, size := binary.Varint(r.b)
 	r.b = r.b[max(size, 0):]
 	return n
 }
 
-func (r *sideReader) id() StreamID { return StreamID{r.number(), r.number()} }
+func (r *metaReader) id() StreamID { return StreamID{r.number(), r.number()} }
 
-func (r *sideReader) bytes() []byte {
+func (r *metaReader) bytes() []byte {
 	n := min(r.number(), uint64(len(r.b)))
 	s := r.b[:n:n]
 	r.b = r.b[n:]
@@ -160,10 +158,10 @@ func appendID(dst []byte, id StreamID) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, id.Millis), id.Seq)
 }
 
-// Stream is the stream at a key, for changes. Unlike other collections, it stays when it is empty.
+// Stream is a handle for changing the stream at a key. Unlike other collections, a stream still exists when it is empty.
 type Stream struct {
 	elements
-	room []byte // buffer for encoding an element
+	buf []byte // buffer for encoding an element
 }
 
 // Stream returns the stream at key, which may be absent; ErrWrongType if it is another type.
@@ -172,27 +170,27 @@ func (tx *Tx) Stream(key []byte) (Stream, error) {
 	return Stream{elements: e}, err
 }
 
-// Make creates the key without an entry, unless it exists.
-func (s *Stream) Make() {
+// Create creates the key without an entry, unless it exists.
+func (s *Stream) Create() {
 	if !s.live {
-		s.make(HintCompact)
+		s.create(HintCompact)
 	}
 }
 
-// Content returns the present content of the stream. The key must exist, and the content is valid until the next change.
+// Content returns the current content of the stream. The key must exist, and the content is valid until the next change.
 func (s *Stream) Content() StreamContent {
-	return StreamContent{c: s.searched(), tx: s.tx}
+	return StreamContent{c: s.collectionForScan(), tx: s.tx}
 }
 
-func (s *Stream) putSide(major uint64, name, value []byte) {
-	s.tx.mv.PutSide(&s.it, mvcc.Element{Major: major, Name: name, Value: value})
+func (s *Stream) putMeta(major uint64, name, value []byte) {
+	s.tx.mv.PutStreamMeta(&s.it, mvcc.Element{Major: major, Name: name, Value: value})
 }
 
-func (s *Stream) dropSide(major uint64, name []byte) {
-	s.tx.mv.DeleteSide(&s.it, mvcc.Element{Major: major, Name: name})
+func (s *Stream) deleteMeta(major uint64, name []byte) {
+	s.tx.mv.DeleteStreamMeta(&s.it, mvcc.Element{Major: major, Name: name})
 }
 
-func (s *Stream) putHead(h *streamHead) { s.putSide(sideHead, nil, h.append(nil)) }
+func (s *Stream) putHead(h *streamHead) { s.putMeta(metaHead, nil, h.append(nil)) }
 
 // LastID returns the greatest id that the stream ever had, or zero if the key does not exist.
 func (s *Stream) LastID() StreamID {
@@ -203,19 +201,19 @@ func (s *Stream) LastID() StreamID {
 	return c.LastID()
 }
 
-// entryRoom is how large a buffer for entries may stay.
-const entryRoom = 16 << 10
+// entryBufMax is the largest entry buffer that is kept for reuse.
+const entryBufMax = 16 << 10
 
 // Add appends an entry. Its id must be greater than LastID. It creates the key if necessary.
 func (s *Stream) Add(id StreamID, pairs [][]byte) {
-	s.Make()
+	s.Create()
 	space := s.tx.space
-	text := s.appendEntry(space.entry[:0], pairs)
-	e := id.place()
+	text := s.appendEntry(space.entryBuf[:0], pairs)
+	e := id.position()
 	e.Value = text
 	s.tx.mv.Push(&s.it, true, e)
-	if cap(text) <= entryRoom {
-		space.entry = text
+	if cap(text) <= entryBufMax {
+		space.entryBuf = text
 	}
 }
 
@@ -228,63 +226,63 @@ func (s *Stream) Delete(ids []StreamID) (removed int) {
 	h := c.head()
 	h.last = c.LastID()
 	for _, id := range ids {
-		if s.tx.mv.DeleteElement(s.it.Ref, id.place()) {
+		if s.tx.mv.DeleteElement(s.it.Ref, id.position()) {
 			removed++
-			if id.Compare(h.deleted) > 0 {
-				h.deleted = id
+			if id.Compare(h.maxDeleted) > 0 {
+				h.maxDeleted = id
 			}
 		}
 	}
-	s.noteRemoved(&h, removed)
+	s.recordRemoved(&h, removed)
 	return removed
 }
 
-func (s *Stream) noteRemoved(h *streamHead, n int) {
+func (s *Stream) recordRemoved(h *streamHead, n int) {
 	if n > 0 {
 		h.removed += uint64(n)
-		h.at = s.tx.stamp()
+		h.removedAt = s.tx.nextRevision()
 		s.putHead(h)
 	}
 }
 
-// Trimming says which entries Trim removes: the oldest ones, until a number is left, or up to an id.
-type Trimming struct {
-	ByID  bool
-	Most  int64    // number of entries that stay
-	Least StreamID // with ByID: the first id that stays
-	About bool     // remove only whole nodes of Redis, so that not every XADD removes something
-	Limit int64    // with About: entries removed at most; 0 means no limit, and TrimUsual that of a hundred nodes
-	Refs  Refs
+// TrimOptions say which entries Trim removes: the oldest ones, until MaxLen are left, or up to MinID.
+type TrimOptions struct {
+	ByID        bool
+	MaxLen      int64    // number of entries that stay
+	MinID       StreamID // with ByID: the first id that stays
+	Approximate bool     // remove only what would be whole nodes in Redis, so that not every XADD removes something
+	Limit       int64    // with Approximate: the most entries to remove; 0 means no limit, and TrimLimitDefault a hundred nodes
+	Refs        RefPolicy
 }
 
 // Trim removes the oldest entries, and returns how many.
-func (s *Stream) Trim(t *Trimming) int {
+func (s *Stream) Trim(t *TrimOptions) int {
 	if !s.live {
 		return 0
 	}
 	c := s.Content()
 	n := int64(c.Len())
 	if t.ByID {
-		n = int64(c.rank(t.Least))
+		n = int64(c.rank(t.MinID))
 	} else {
-		n = max(n-t.Most, 0)
+		n = max(n-t.MaxLen, 0)
 	}
 	h := c.head()
-	if t.About {
+	if t.Approximate {
 		n = s.wholeNodes(t, n, int64(c.Len()), h.removed)
 	}
 	if n <= 0 {
 		return 0
 	}
-	if t.Refs != RefsStay && c.GroupCount() > 0 {
+	if t.Refs != KeepRefs && c.GroupCount() > 0 {
 		return s.trimRefs(t, int(n))
 	}
-	s.trimFront(int(n))
+	s.trimOldest(int(n))
 	return int(n)
 }
 
-// trimFront removes the n oldest entries.
-func (s *Stream) trimFront(n int) {
+// trimOldest removes the n oldest entries.
+func (s *Stream) trimOldest(n int) {
 	if n == 0 {
 		return
 	}
@@ -292,46 +290,45 @@ func (s *Stream) trimFront(n int) {
 	h := c.head()
 	h.last = c.LastID()
 	s.popMany(n, false)
-	s.noteRemoved(&h, n)
+	s.recordRemoved(&h, n)
 }
 
-// wholeNodes returns how many of the n oldest entries are in whole nodes. A node begins at every hundredth entry ever added, and behind
-// stream-node-max-bytes. With DELREF and ACKED, Redis trims inside a node too.
-func (s *Stream) wholeNodes(t *Trimming, n, all int64, removed uint64) int64 {
-	node, limit := s.tx.space.limits.streamNode(), t.Limit
-	if limit == TrimUsual {
-		limit = min(100*node, trimUsualMax)
+// wholeNodes returns how many of the n oldest entries are in whole nodes. A node begins at every hundredth entry ever added, and after stream-node-max-bytes. With DELREF and ACKED, Redis also trims inside a node.
+func (s *Stream) wholeNodes(t *TrimOptions, n, all int64, removed uint64) int64 {
+	node, limit := s.tx.space.limits.streamNodeEntries(), t.Limit
+	if limit == TrimLimitDefault {
+		limit = min(100*node, trimLimitDefaultMax)
 	}
 	if limit > 0 {
 		n = min(n, limit)
 	}
 	if n == all {
-		return n // the last node goes too, however few entries it has
+		return n // the last node is removed too, however few entries it has
 	}
 	whole := n - int64((removed+uint64(n))%uint64(node))
 	switch {
 	case !s.tx.Since(SemanticsOfRedis8):
 		return whole
-	case t.Refs != RefsStay:
+	case t.Refs != KeepRefs:
 		return n
 	}
 	return s.fullNodes(max(whole, 0), n)
 }
 
-// nodeEntryBytes is about how much more an entry takes in a node of Redis than here.
+// nodeEntryBytes is about how many more bytes an entry takes in a Redis node than here.
 const nodeEntryBytes = 10
 
-// fullNodes divides the entries from one rank on into nodes by their size, and returns where the last node begins, up to another rank.
+// fullNodes divides the entries with the ranks from..to into nodes by their size, and returns the rank at which the last node begins.
 func (s *Stream) fullNodes(from, to int64) (begins int64) {
-	most := s.tx.space.limits.streamBytes
-	if most <= 0 || from == to {
+	limit := s.tx.space.limits.streamBytes
+	if limit <= 0 || from == to {
 		return from
 	}
 	begins = from
 	rank, size := from, int64(0)
-	s.now().Ascend(int(from), func(e *mvcc.Element) bool {
+	s.collection().Ascend(int(from), func(e *mvcc.Element) bool {
 		entry := max(int64(len(e.Value)), int64(e.Cold)) + nodeEntryBytes
-		if size += entry; size >= most {
+		if size += entry; size >= limit {
 			begins, size = rank, entry
 		}
 		rank++
@@ -340,15 +337,15 @@ func (s *Stream) fullNodes(from, to int64) (begins int64) {
 	return begins
 }
 
-// StreamFacts are what XSETID sets. Nil leaves a field as it is.
-type StreamFacts struct {
+// SetIDOptions are what XSETID sets. Nil leaves a field as it is.
+type SetIDOptions struct {
 	Last    StreamID
 	Added   *uint64
 	Deleted *StreamID
 }
 
-// Set changes the last id and the counters of the stream, which must exist.
-func (s *Stream) Set(f StreamFacts) {
+// SetID changes the last id and the counters of the stream, which must exist.
+func (s *Stream) SetID(f SetIDOptions) {
 	c := s.Content()
 	h := c.head()
 	h.last = f.Last
@@ -356,37 +353,37 @@ func (s *Stream) Set(f StreamFacts) {
 		h.removed = *f.Added - uint64(c.Len())
 	}
 	if f.Deleted != nil && !f.Deleted.IsZero() {
-		h.deleted = *f.Deleted
+		h.maxDeleted = *f.Deleted
 	}
 	s.putHead(&h)
 }
 
-// TrimUsual is the limit of a trim with ~ that names no limit.
-const TrimUsual = -1
+// TrimLimitDefault is the limit of a trim with ~ that names no limit.
+const TrimLimitDefault = -1
 
-// trimUsualMax is the largest limit that this gives.
-const trimUsualMax = 1_000_000
+// trimLimitDefaultMax caps the limit that TrimLimitDefault stands for.
+const trimLimitDefaultMax = 1_000_000
 
-// streamNode returns how many entries Redis stores in one node. Trimming with ~ removes whole nodes.
-func (l *compactLimits) streamNode() int64 {
+// streamNodeEntries returns how many entries Redis stores in one node. Trimming with ~ removes whole nodes.
+func (l *compactLimits) streamNodeEntries() int64 {
 	if l.streamEntries <= 0 {
 		return defaultLimits().streamEntries
 	}
 	return l.streamEntries
 }
 
-// StreamNode returns how many entries Redis stores in one node.
-func (v *View) StreamNode() int64 { return v.space.limits.streamNode() }
+// StreamNodeEntries returns how many entries Redis stores in one node.
+func (v *View) StreamNodeEntries() int64 { return v.space.limits.streamNodeEntries() }
 
-// copySide copies all data of a stream except its entries to another.
-func (tx *Tx) copySide(from mvcc.Item, to *mvcc.Item) {
+// copyStreamMeta copies all data of a stream except its entries to another.
+func (tx *Tx) copyStreamMeta(from mvcc.Item, to *mvcc.Item) {
 	var strings arena
 	var list []mvcc.Element
-	tx.mv.Collection(from).Side.Ascend(0, func(e *mvcc.Element) bool {
+	tx.mv.Collection(from).Meta.Ascend(0, func(e *mvcc.Element) bool {
 		list = append(list, mvcc.Element{Major: e.Major, Name: strings.copy(e.Name), Value: strings.copy(e.Value)})
 		return true
 	})
 	for _, e := range list {
-		tx.mv.PutSide(to, e)
+		tx.mv.PutStreamMeta(to, e)
 	}
 }

@@ -10,34 +10,34 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// stepsOfDumpedEntry is what a script pays for an entry that is copied and packed again.
-const stepsOfDumpedEntry = 300
+// stepsPerDumpedEntry is what a script is charged for an entry that is copied and packed again.
+const stepsPerDumpedEntry = 300
 
-// dumped returns the stream in the form for dumps and files of Redis. Its strings alias the store.
-func (c *StreamContent) dumped() *rdb.StreamValue {
+// dumpValue returns the stream in the form for dumps and RDB files. Its strings alias the store.
+func (c *StreamContent) dumpValue() *rdb.StreamValue {
 	d := &rdb.StreamValue{
 		Last: rdb.StreamID(c.LastID()), First: rdb.StreamID(c.FirstID()),
-		MaxDeleted: rdb.StreamID(c.Deleted()), Added: c.Added(),
+		MaxDeleted: rdb.StreamID(c.MaxDeletedID()), Added: c.Added(),
 	}
-	c.view.work.inScript(c.Len() * stepsOfDumpedEntry)
+	c.view.work.chargeScriptOnly(c.Len() * stepsPerDumpedEntry)
 	c.view.UnlockedFor(c.Len(), func() { d.Entries = make([]rdb.Entry, 0, c.Len()) })
 	c.Range(StreamID{}, StreamIDMax(), c.Len(), false, func(e *StreamEntry) {
 		d.Entries = append(d.Entries, rdb.Entry{ID: rdb.StreamID(e.ID), Pairs: slices.Clone(e.Pairs)})
 	})
 	for _, g := range c.Groups() {
 		out := rdb.Group{Name: g.Name, Last: rdb.StreamID(g.Last), Read: g.Read}
-		place := map[string]int{}
+		consumerIndex := map[string]int{}
 		members := c.Consumers(g.Name)
 		if _, has := c.Consumer(g.Name, nil); !has && c.hasReleased(g.Name) {
 			members = append([]StreamConsumer{{}}, members...) // the format has no entries without a consumer
 		}
 		for i, m := range members {
-			place[string(m.Name)] = i
+			consumerIndex[string(m.Name)] = i
 			out.Consumers = append(out.Consumers, rdb.Consumer{Name: m.Name, Seen: m.Seen, Active: m.Active})
 		}
 		c.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *StreamPending) bool {
-			out.Pending = grown(out.Pending, rdb.Pending{
-				ID: rdb.StreamID(p.ID), Consumer: place[string(p.Consumer)], Delivered: p.Delivered, Deliveries: p.Deliveries,
+			out.Pending = appendYielding(out.Pending, rdb.Pending{
+				ID: rdb.StreamID(p.ID), Consumer: consumerIndex[string(p.Consumer)], Delivered: p.Delivered, Deliveries: p.Deliveries,
 			})
 			return true
 		})
@@ -53,14 +53,14 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 		s.Add(StreamID(e.ID), e.Pairs)
 	}
 	s.putHead(&streamHead{
-		last: StreamID(d.Last), deleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)), at: s.tx.stamp(),
+		last: StreamID(d.Last), maxDeleted: StreamID(d.MaxDeleted), removed: d.Added - uint64(len(d.Entries)), removedAt: s.tx.nextRevision(),
 	})
 	for i := range d.Groups {
 		g := &d.Groups[i]
 		s.PutGroup(&StreamGroup{Name: g.Name, Last: StreamID(g.Last), Read: g.Read})
 		for _, m := range g.Consumers {
 			if s.tx.Since(SemanticsOfRedis8) {
-				if holdsReleased(&m) {
+				if isReleasedPlaceholder(&m) {
 					continue
 				}
 				m.Active = max(m.Active, 0) // Redis writes -1 for never
@@ -73,35 +73,35 @@ func (s *Stream) restore(d *rdb.StreamValue) {
 		}
 		e.Flush()
 	}
-	for e := range onceSides(d.Once) {
-		s.putSide(e.Major, e.Name, e.Value)
+	for e := range idempotencyMeta(d.Once) {
+		s.putMeta(e.Major, e.Name, e.Value)
 	}
 }
 
-// holdsReleased reports whether a consumer of a dump is only there to hold the entries that XNACK has released.
-func holdsReleased(m *rdb.Consumer) bool { return len(m.Name) == 0 && m.Seen == 0 }
+// isReleasedPlaceholder reports whether a consumer of a dump is only there to hold the entries that XNACK has released.
+func isReleasedPlaceholder(m *rdb.Consumer) bool { return len(m.Name) == 0 && m.Seen == 0 }
 
-// onceSides returns the elements that hold what a dump remembers of producers. As in Redis, an id is as old as its entry.
-func onceSides(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
+// idempotencyMeta returns the meta elements for the producer IDs in a dump. As in Redis, an ID is as old as its entry.
+func idempotencyMeta(d *rdb.StreamOnce) iter.Seq[mvcc.Element] {
 	return func(yield func(mvcc.Element) bool) {
 		if d == nil {
 			return
 		}
-		o := StreamOnce{d.Seconds, d.Most, d.Added, d.Duplicates}
-		if !yield(mvcc.Element{Major: sideOnce, Value: o.append(nil)}) {
+		o := StreamIdempotency{d.Seconds, d.Most, d.Added, d.Duplicates}
+		if !yield(mvcc.Element{Major: metaIdempotency, Value: o.append(nil)}) {
 			return
 		}
 		for _, p := range d.Producers {
 			prefix, seen := slices.Clip(appendSized(nil, p.Name)), map[StreamID]bool{}
 			for _, sent := range p.Sent {
 				entry := StreamID(sent.Entry)
-				if seen[entry] { // sideOrder has room for one id of an entry
+				if seen[entry] { // metaProducerOrder can hold only one ID for each entry
 					continue
 				}
 				seen[entry] = true
 				value := binary.AppendVarint(appendID(nil, entry), int64(min(entry.Millis, math.MaxInt64)))
-				if !yield(mvcc.Element{Major: sideSent, Name: append(prefix, sent.Name...), Value: value}) ||
-					!yield(mvcc.Element{Major: sideOrder, Name: appendRunName(prefix, entry), Value: sent.Name}) {
+				if !yield(mvcc.Element{Major: metaProducerID, Name: append(prefix, sent.Name...), Value: value}) ||
+					!yield(mvcc.Element{Major: metaProducerOrder, Name: appendRunName(prefix, entry), Value: sent.Name}) {
 					return
 				}
 			}

@@ -7,16 +7,14 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The value of an entry is the number of a shape, followed by strings, each with its length in front. A shape is a list of field names. Most
-// entries of a stream share one, so they store only their values. Shape 0 means none: then the entry stores names and values alternately.
+// The value of an entry is a shape number, followed by length-prefixed strings. A shape is a list of field names. Most entries of a stream share one, so they store only their values. Shape 0 means none: the entry then stores names and values alternately.
 //
 //	XADD s * a 1 b 2     0 a 1 b 2
 //	XADD s * a 3 b 4     1 3 4         and shape 1 is a b
 //	XADD s * a 5 b 6     1 5 6
 //
-// A shape is made when an entry has the names of the one before, so names that never repeat make none. Shapes stay as long as the stream,
-// since views of the past may need them.
-const shapesMax = 64 // with 0, which stands for none
+// A shape is created when an entry has the same names as the previous one, so names that never repeat create none. Shapes last as long as the stream, because historical views may need them.
+const shapesMax = 64 // including 0, which stands for none
 
 // appendEntry appends the value of an entry that becomes the last one. Fields and values alternate in pairs.
 func (s *Stream) appendEntry(dst []byte, pairs [][]byte) []byte {
@@ -37,7 +35,7 @@ func (s *Stream) shapeFor(pairs [][]byte) int {
 		return 0
 	}
 	value := s.tx.ElementValue(&last)
-	r := sideReader{value}
+	r := metaReader{value}
 	shape := int(r.number())
 	c := s.Content()
 	if shape > 0 {
@@ -71,13 +69,13 @@ func (s *Stream) shapeFor(pairs [][]byte) int {
 	for i := 0; i < len(pairs); i += 2 {
 		names = appendSized(names, pairs[i])
 	}
-	s.putSide(sideShape, []byte{byte(shape)}, names)
+	s.putMeta(metaShape, []byte{byte(shape)}, names)
 	return shape
 }
 
 // sameNames reports whether an entry has the fields of a shape.
 func sameNames(shape []byte, pairs [][]byte) bool {
-	r := sideReader{shape}
+	r := metaReader{shape}
 	for i := 0; i < len(pairs); i += 2 {
 		if len(r.b) == 0 || string(r.bytes()) != string(pairs[i]) {
 			return false
@@ -86,9 +84,9 @@ func sameNames(shape []byte, pairs [][]byte) bool {
 	return len(r.b) == 0
 }
 
-// shape returns the names of a shape, each with its length in front, or nil if there is none.
+// shape returns the length-prefixed names of a shape, or nil if there is none.
 func (c *StreamContent) shape(number int) []byte {
-	e, ok := c.c.Side.Find(sideShape, []byte{byte(number)})
+	e, ok := c.c.Meta.Find(metaShape, []byte{byte(number)})
 	if !ok {
 		return nil
 	}
@@ -101,10 +99,10 @@ type StreamEntry struct {
 	Pairs [][]byte
 }
 
-// entry reads an entry into a StreamEntry, whose slice of pairs is used again.
-func (c *StreamContent) entry(e *mvcc.Element, into *StreamEntry) {
+// decodeEntry decodes an entry into a StreamEntry, and reuses its Pairs slice.
+func (c *StreamContent) decodeEntry(e *mvcc.Element, into *StreamEntry) {
 	into.ID, into.Pairs = entryID(e), into.Pairs[:0]
-	r := sideReader{c.value(e)}
+	r := metaReader{c.value(e)}
 	shape := int(r.number())
 	if shape == 0 {
 		for len(r.b) > 0 {
@@ -112,23 +110,22 @@ func (c *StreamContent) entry(e *mvcc.Element, into *StreamEntry) {
 		}
 		return
 	}
-	if shape != c.known || c.names == nil {
-		c.known, c.names = shape, c.names[:0]
-		for names := (sideReader{c.shape(shape)}); len(names.b) > 0; {
-			c.names = append(c.names, names.bytes())
+	if shape != c.cachedShape || c.shapeNames == nil {
+		c.cachedShape, c.shapeNames = shape, c.shapeNames[:0]
+		for names := (metaReader{c.shape(shape)}); len(names.b) > 0; {
+			c.shapeNames = append(c.shapeNames, names.bytes())
 		}
 	}
-	into.Pairs = slices.Grow(into.Pairs, 2*len(c.names))
-	for _, name := range c.names {
+	into.Pairs = slices.Grow(into.Pairs, 2*len(c.shapeNames))
+	for _, name := range c.shapeNames {
 		into.Pairs = append(into.Pairs, name, r.bytes())
 	}
 }
 
-// pastEntry returns an entry that a stream had, read from its record. Shapes stay, so the present ones give its fields. The entry belongs to
-// the caller.
-func (v *View) pastEntry(it mvcc.Item, e *mvcc.Element) (entry StreamEntry) {
-	c := StreamContent{c: mvcc.Collection{Side: v.mv.SideNow(it)}}
-	c.entry(e, &entry)
+// historicalEntry returns an entry that a stream once had, read from its record. Shapes are never removed, so the current ones give its fields. The entry belongs to the caller.
+func (v *View) historicalEntry(it mvcc.Item, e *mvcc.Element) (entry StreamEntry) {
+	c := StreamContent{c: mvcc.Collection{Meta: v.mv.CurrentStreamMeta(it)}}
+	c.decodeEntry(e, &entry)
 	for i, b := range entry.Pairs {
 		entry.Pairs[i] = append([]byte{}, b...)
 	}

@@ -22,13 +22,13 @@ type StreamConsumer struct {
 }
 
 func (g *StreamGroup) decode(e *mvcc.Element) {
-	r := sideReader{e.Value}
+	r := metaReader{e.Value}
 	g.Name, g.Last, g.Read = e.Name, r.id(), r.signed()
 }
 
 // Group returns the group with that name.
 func (c *StreamContent) Group(name []byte) (g StreamGroup, ok bool) {
-	e, ok := c.c.Side.Find(sideGroup, name)
+	e, ok := c.c.Meta.Find(metaGroup, name)
 	if ok {
 		g.decode(&e)
 	}
@@ -37,7 +37,7 @@ func (c *StreamContent) Group(name []byte) (g StreamGroup, ok bool) {
 
 // Groups returns all groups, by name.
 func (c *StreamContent) Groups() (list []StreamGroup) {
-	c.sides(sideGroup, nil, nil, func(_ []byte, e *mvcc.Element) bool {
+	c.eachMeta(metaGroup, nil, nil, func(_ []byte, e *mvcc.Element) bool {
 		list = append(list, StreamGroup{})
 		list[len(list)-1].decode(e)
 		return true
@@ -46,7 +46,7 @@ func (c *StreamContent) Groups() (list []StreamGroup) {
 }
 
 // GroupCount returns how many groups there are.
-func (c *StreamContent) GroupCount() int { return c.sideCount(sideGroup, nil) }
+func (c *StreamContent) GroupCount() int { return c.countMeta(metaGroup, nil) }
 
 // Lag returns how many entries the group has not read yet.
 func (c *StreamContent) Lag(g *StreamGroup) int {
@@ -59,8 +59,8 @@ func (c *StreamContent) Lag(g *StreamGroup) int {
 
 // ShownLag is Lag as XINFO shows it. Redis trusts ENTRIESREAD, so a number that is too high lowers the lag, even below zero.
 func (c *StreamContent) ShownLag(g *StreamGroup) int64 {
-	lag, deleted := int64(c.Lag(g)), c.Deleted()
-	counted := g.Read != noRead && c.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.Last) < 0)
+	lag, deleted := int64(c.Lag(g)), c.MaxDeletedID()
+	counted := g.Read != entriesReadUnknown && c.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.Last) < 0)
 	if counted && c.view.Since(SemanticsOfRedis8) {
 		return min(lag, int64(c.Added())-g.Read)
 	}
@@ -69,8 +69,8 @@ func (c *StreamContent) ShownLag(g *StreamGroup) int64 {
 
 // Consumers returns the consumers of a group, by name.
 func (c *StreamContent) Consumers(group []byte) (list []StreamConsumer) {
-	c.sides(sideConsumer, appendSized(nil, group), nil, func(name []byte, e *mvcc.Element) bool {
-		r := sideReader{e.Value}
+	c.eachMeta(metaConsumer, appendSized(nil, group), nil, func(name []byte, e *mvcc.Element) bool {
+		r := metaReader{e.Value}
 		list = append(list, StreamConsumer{name, r.signed(), r.signed()})
 		return true
 	})
@@ -79,14 +79,14 @@ func (c *StreamContent) Consumers(group []byte) (list []StreamConsumer) {
 
 // ConsumerCount returns how many consumers a group has.
 func (c *StreamContent) ConsumerCount(group []byte) int {
-	return c.sideCount(sideConsumer, appendSized(nil, group))
+	return c.countMeta(metaConsumer, appendSized(nil, group))
 }
 
 // Consumer returns the consumer with that name.
 func (c *StreamContent) Consumer(group, name []byte) (found StreamConsumer, ok bool) {
-	e, ok := c.c.Side.Find(sideConsumer, append(appendSized(nil, group), name...))
+	e, ok := c.c.Meta.Find(metaConsumer, append(appendSized(nil, group), name...))
 	if ok {
-		r := sideReader{e.Value}
+		r := metaReader{e.Value}
 		found = StreamConsumer{name, r.signed(), r.signed()}
 	}
 	return found, ok
@@ -94,35 +94,35 @@ func (c *StreamContent) Consumer(group, name []byte) (found StreamConsumer, ok b
 
 // PutGroup creates or changes a group.
 func (s *Stream) PutGroup(g *StreamGroup) {
-	s.room = binary.AppendVarint(appendID(s.room[:0], g.Last), g.Read)
-	s.putSide(sideGroup, g.Name, s.room)
+	s.buf = binary.AppendVarint(appendID(s.buf[:0], g.Last), g.Read)
+	s.putMeta(metaGroup, g.Name, s.buf)
 }
 
 // DropGroup removes a group with its consumers and pending entries.
 func (s *Stream) DropGroup(name []byte) {
-	for _, major := range [...]uint64{sideConsumer, sideRun} {
-		s.dropSides(major, appendSized(nil, name))
+	for _, major := range [...]uint64{metaConsumer, metaRun} {
+		s.deleteMetaPrefix(major, appendSized(nil, name))
 	}
-	s.dropSide(sideGroup, name)
+	s.deleteMeta(metaGroup, name)
 }
 
 // PutConsumer creates or changes a consumer.
 func (s *Stream) PutConsumer(group []byte, m *StreamConsumer) {
-	s.room = append(appendSized(s.room[:0], group), m.Name...)
-	name := len(s.room)
-	s.room = binary.AppendVarint(binary.AppendVarint(s.room, m.Seen), m.Active)
-	s.putSide(sideConsumer, s.room[:name], s.room[name:])
+	s.buf = append(appendSized(s.buf[:0], group), m.Name...)
+	name := len(s.buf)
+	s.buf = binary.AppendVarint(binary.AppendVarint(s.buf, m.Seen), m.Active)
+	s.putMeta(metaConsumer, s.buf[:name], s.buf[name:])
 }
 
-// seenMillis is how old a consumer's time must be before it is written again. Otherwise each call of a consumer that polls would be a change.
-const seenMillis = 100
+// seenResolutionMillis is how old a consumer's timestamp must be before it is written again. Otherwise each call of a polling consumer would be a change.
+const seenResolutionMillis = 100
 
-// See notes a request of a consumer, and whether it got an entry. It creates the consumer if necessary, and reports whether it did.
-func (s *Stream) See(group, name []byte, active bool) (made bool) {
+// TouchConsumer records a request of a consumer, and whether it got an entry. It creates the consumer if necessary, and reports whether it did.
+func (s *Stream) TouchConsumer(group, name []byte, active bool) (created bool) {
 	c := s.Content()
-	m, had := c.Consumer(group, name)
+	m, existed := c.Consumer(group, name)
 	now := s.tx.now
-	if had && now-m.Seen < seenMillis && (!active || now-m.Active < seenMillis) {
+	if existed && now-m.Seen < seenResolutionMillis && (!active || now-m.Active < seenResolutionMillis) {
 		return false
 	}
 	m.Name, m.Seen = name, now
@@ -130,7 +130,7 @@ func (s *Stream) See(group, name []byte, active bool) (made bool) {
 		m.Active = now
 	}
 	s.PutConsumer(group, &m)
-	return !had
+	return !existed
 }
 
 // DropConsumer removes a consumer with its pending entries, and returns how many there were.
@@ -148,22 +148,22 @@ func (s *Stream) DropConsumer(group, name []byte) (pending int) {
 		e.Remove(id)
 	}
 	e.Flush()
-	s.dropSide(sideConsumer, append(appendSized(nil, group), name...))
+	s.deleteMeta(metaConsumer, append(appendSized(nil, group), name...))
 	return len(ids)
 }
 
 // The number of entries read, as Redis counts them. Redis computes the lag of a group from it, and it is part of dumps. It is known as long as
 // no entry that the group still has to read was deleted from the middle.
 
-// noRead stands for an unknown number of entries read.
-const noRead = -1
+// entriesReadUnknown stands for an unknown number of entries read.
+const entriesReadUnknown = -1
 
-// advance moves a group behind an entry that it reads. The entry must exist, and deleted is the greatest id that was ever deleted.
+// advance moves a group's position to an entry that it reads. The entry must exist, and deleted is the greatest ID that was ever deleted.
 func (c *StreamContent) advance(g *StreamGroup, id, deleted StreamID) {
 	if id.Compare(g.Last) <= 0 {
 		return
 	}
-	if g.Read != noRead && (deleted.IsZero() || deleted.Compare(id) < 0) {
+	if g.Read != entriesReadUnknown && (deleted.IsZero() || deleted.Compare(id) < 0) {
 		g.Read = min(g.Read, math.MaxInt64-1) + 1
 	} else {
 		g.Read = c.readUpTo(id, deleted)
@@ -179,13 +179,13 @@ func (c *StreamContent) readUpTo(id, deleted StreamID) int64 {
 	case id == c.FirstID() && deleted.Compare(id) < 0:
 		return int64(c.Added()) - int64(c.Len()) + 1
 	}
-	return noRead
+	return entriesReadUnknown
 }
 
 // Deliver gives a consumer entries that its group has not read yet, by their ids. If pending is true, they wait for its acknowledgement.
 func (s *Stream) Deliver(g StreamGroup, consumer []byte, ids []StreamID, pending bool) {
 	c, group := s.Content(), g.Name
-	deleted := c.Deleted()
+	deleted := c.MaxDeletedID()
 	for _, id := range ids {
 		c.advance(&g, id, deleted)
 	}

@@ -6,9 +6,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The pending entries of a group, delivered and not acknowledged, are stored in runs. A run has ids, in order, that one consumer holds and
-// that were delivered at the same time and equally often. Its name is its first id, or one before that. Runs of a group never overlap, so an
-// id is found with one search.
+// The pending entries of a group, which are delivered but not acknowledged, are stored in runs. A run is a sorted list of IDs with the same consumer, delivery time and delivery count. Its name is its first ID, or an earlier one. The runs of a group never overlap, so one search finds an ID.
 //
 //	XREADGROUP ... COUNT 3      1-0: [1-0 2-0 3-0] of a
 //	XACK 1-0                    1-0: [2-0 3-0] of a
@@ -17,8 +15,8 @@ const runMax = 32 // ids; twice as many would save little, and make XACK slower
 
 // Steps of a request's budget for a run that is searched and decoded, and for one that is written.
 const (
-	stepsOfRunRead    = 200 // and stepsOfWalk for each id
-	stepsOfRunWritten = 400
+	stepsPerRunRead    = 200 // and stepsPerVisit for each id
+	stepsPerRunWritten = 400
 )
 
 // StreamPending is an entry that a consumer has not acknowledged.
@@ -29,8 +27,8 @@ type StreamPending struct {
 	Deliveries uint64
 }
 
-// like reports whether two pending entries may share a run.
-func (p *StreamPending) like(o *StreamPending) bool {
+// canShareRun reports whether two pending entries may share a run.
+func (p *StreamPending) canShareRun(o *StreamPending) bool {
 	return p.Delivered == o.Delivered && p.Deliveries == o.Deliveries && string(p.Consumer) == string(o.Consumer)
 }
 
@@ -63,7 +61,7 @@ func appendPendingRun(dst []byte, from StreamID, list []StreamPending) []byte {
 
 // readPendingRun appends the entries of a run whose name begins with from.
 func readPendingRun(list []StreamPending, from StreamID, value []byte) []StreamPending {
-	r := sideReader{value}
+	r := metaReader{value}
 	p := StreamPending{ID: from, Consumer: r.bytes(), Delivered: r.signed(), Deliveries: r.number()}
 	for len(r.b) > 0 {
 		if millis := r.number(); millis > 0 {
@@ -76,33 +74,33 @@ func readPendingRun(list []StreamPending, from StreamID, value []byte) []StreamP
 	return list
 }
 
-// eachRun calls fn with the runs of a group that may have ids from the given one on. The list is the same slice each time.
+// eachRun calls fn with the runs of a group that may have IDs at or after from. The list is the same slice each time.
 func (c *StreamContent) eachRun(group []byte, from StreamID, fn func(list []StreamPending) bool) {
 	list := make([]StreamPending, 0, runMax)
 	c.storedRuns(group, from, func(name, value []byte) bool {
 		list = readPendingRun(list[:0], runID(name), value)
-		c.countRun(len(list), list[0].Consumer)
+		c.chargeRun(len(list), list[0].Consumer)
 		return fn(list)
 	})
 }
 
-func (c *StreamContent) countRun(ids int, consumer []byte) {
-	c.work().more(ids * (2*stepsOfWalk + len(consumer)/bytesOfStep))
+func (c *StreamContent) chargeRun(ids int, consumer []byte) {
+	c.work().chargeBudgeted(ids * (2*stepsPerVisit + len(consumer)/bytesPerStep))
 }
 
 // storedRuns is eachRun without decoding. The names are without that of the group.
 func (c *StreamContent) storedRuns(group []byte, from StreamID, fn func(name, value []byte) bool) {
 	prefix := appendSized(nil, group)
 	begin := appendRunName(prefix[:len(prefix):len(prefix)], from)
-	rank, exact := c.c.Side.Rank(sideRun, begin)
+	rank, exact := c.c.Meta.Rank(metaRun, begin)
 	if !exact && rank > 0 {
-		if e, ok := c.c.Side.At(rank - 1); ok && e.Major == sideRun && hasPrefix(e.Name, prefix) {
+		if e, ok := c.c.Meta.At(rank - 1); ok && e.Major == metaRun && hasPrefix(e.Name, prefix) {
 			rank--
 		}
 	}
-	c.work().more(stepsOfSort + len(group)/bytesCopiedOfStep)
-	c.c.Side.Ascend(rank, func(e *mvcc.Element) bool {
-		return e.Major == sideRun && hasPrefix(e.Name, prefix) && fn(e.Name[len(prefix):], e.Value)
+	c.work().chargeBudgeted(stepsPerSortedItem + len(group)/bytesCopiedPerStep)
+	c.c.Meta.Ascend(rank, func(e *mvcc.Element) bool {
+		return e.Major == metaRun && hasPrefix(e.Name, prefix) && fn(e.Name[len(prefix):], e.Value)
 	})
 }
 
@@ -124,24 +122,24 @@ func (c *StreamContent) Pending(group []byte, from, to StreamID, fn func(*Stream
 	})
 }
 
-// PendingSummary tells how many entries a group has not acknowledged.
+// PendingSummary summarizes the entries that a group has not acknowledged.
 type PendingSummary struct {
 	Count       int
-	Of          map[string]int // by consumer
+	ByConsumer  map[string]int // by consumer
 	First, Last StreamID
 }
 
 // PendingSummary counts the pending entries of a group.
 func (c *StreamContent) PendingSummary(group []byte) PendingSummary {
-	sum := PendingSummary{Of: map[string]int{}}
+	sum := PendingSummary{ByConsumer: map[string]int{}}
 	var lastName, lastValue []byte
 	c.storedRuns(group, StreamID{}, func(name, value []byte) bool {
 		if sum.Count == 0 {
 			sum.First = readPendingRun(nil, runID(name), value)[0].ID
 		}
 		consumer, n := countPendingRun(value)
-		c.countRun(n, consumer)
-		sum.Count, sum.Of[string(consumer)] = sum.Count+n, sum.Of[string(consumer)]+n
+		c.chargeRun(n, consumer)
+		sum.Count, sum.ByConsumer[string(consumer)] = sum.Count+n, sum.ByConsumer[string(consumer)]+n
 		lastName, lastValue = name, value
 		return true
 	})
@@ -154,7 +152,7 @@ func (c *StreamContent) PendingSummary(group []byte) PendingSummary {
 
 // countPendingRun counts the ids of a run. Each is two numbers, and only the last byte of a number is below 128.
 func countPendingRun(value []byte) (consumer []byte, ids int) {
-	r := sideReader{value}
+	r := metaReader{value}
 	consumer, _, _ = r.bytes(), r.signed(), r.number()
 	more := 0
 	for _, b := range r.b {
@@ -163,57 +161,56 @@ func countPendingRun(value []byte) (consumer []byte, ids int) {
 	return consumer, (len(r.b) - more) / 2
 }
 
-// PendingEditor changes the pending entries of a group. It keeps the run that it changed last, so changes in the order of ids write each run
-// once. Call Flush at the end; until then nobody else may read the group's runs.
+// PendingEditor changes the pending entries of a group. It buffers the run that it changed last, so changes in ID order write each run once. Call Flush at the end; until then no other code may read the group's runs.
 type PendingEditor struct {
-	s      *Stream
-	prefix []byte
-	held   bool            // there is a present run; otherwise list is empty
-	stored bool            // and the store has it,
-	name   []byte          // under this name, which begins with the prefix,
-	was    []byte          // with this value, which the consumers in list alias
-	from   StreamID        // from name; of a run that is not stored, its first id
-	list   []StreamPending // of the present run
-	dirty  bool
-	looked bool     // it is known where the next run begins:
-	last   bool     // there is none,
-	next   StreamID // or at this id
-	value  []byte   // buffers for a run that is written
-	room   []byte
+	s           *Stream
+	prefix      []byte
+	hasRun      bool            // there is a current run; otherwise list is empty
+	stored      bool            // the current run exists in the store
+	name        []byte          // stored name of the run, including prefix
+	storedValue []byte          // the consumer names in list alias it
+	from        StreamID        // the ID in name, or the first ID if the run is not stored
+	list        []StreamPending // entries of the current run
+	dirty       bool
+	nextKnown   bool     // isLastRun and nextRunID are valid
+	isLastRun   bool     // no run follows the current one
+	nextRunID   StreamID // where the next run starts
+	valueBuf    []byte   // buffers for writing a run
+	nameBuf     []byte
 }
 
-// EditPending begins changes of a group's pending entries. There is one editor, whose buffers are used again.
+// EditPending starts changing a group's pending entries. There is only one editor, whose buffers are reused.
 func (s *Stream) EditPending(group []byte) *PendingEditor {
-	e := &s.tx.space.pending
-	*e = PendingEditor{s: s, prefix: appendSized(e.prefix[:0], group), name: e.name[:0], was: e.was[:0], list: e.list[:0], value: e.value[:0], room: e.room[:0]}
+	e := &s.tx.space.pendingEditor
+	*e = PendingEditor{s: s, prefix: appendSized(e.prefix[:0], group), name: e.name[:0], storedValue: e.storedValue[:0], list: e.list[:0], valueBuf: e.valueBuf[:0], nameBuf: e.nameBuf[:0]}
 	return e
 }
 
-// seek makes the run that has an id, or would have it, the present one.
+// seek makes the run that has an ID, or would have it, the current one.
 func (e *PendingEditor) seek(id StreamID) {
-	e.s.tx.work.more(stepsOfLookup + (len(e.prefix)+len(e.was))/bytesOfStep)
-	if e.held && e.covers(id) {
+	e.s.tx.work.chargeBudgeted(stepsPerLookup + (len(e.prefix)+len(e.storedValue))/bytesPerStep)
+	if e.hasRun && e.covers(id) {
 		return
 	}
 	e.Flush()
-	side := e.s.now().Side
-	e.room = appendRunName(append(e.room[:0], e.prefix...), id)
-	rank, exact := side.Rank(sideRun, e.room)
+	meta := e.s.collection().Meta
+	e.nameBuf = appendRunName(append(e.nameBuf[:0], e.prefix...), id)
+	rank, exact := meta.Rank(metaRun, e.nameBuf)
 	if !exact {
 		rank--
 	}
-	e.held, e.stored, e.looked, e.from = true, false, false, id
-	if run, ok := side.At(rank); ok && run.Major == sideRun && hasPrefix(run.Name, e.prefix) {
+	e.hasRun, e.stored, e.nextKnown, e.from = true, false, false, id
+	if run, ok := meta.At(rank); ok && run.Major == metaRun && hasPrefix(run.Name, e.prefix) {
 		e.stored = true
 		e.name = append(e.name[:0], run.Name...)
-		e.was = append(e.was[:0], run.Value...)
+		e.storedValue = append(e.storedValue[:0], run.Value...)
 		e.from = runID(e.name[len(e.prefix):])
-		e.list = readPendingRun(e.list[:0], e.from, e.was)
+		e.list = readPendingRun(e.list[:0], e.from, e.storedValue)
 	}
-	e.s.tx.work.budget.spend(int64(stepsOfRunRead + len(e.list)*stepsOfWalk))
+	e.s.tx.work.budget.spend(int64(stepsPerRunRead + len(e.list)*stepsPerVisit))
 }
 
-// covers reports whether the present run has an id, or would have it.
+// covers reports whether the current run has an ID, or would have it.
 func (e *PendingEditor) covers(id StreamID) bool {
 	if id.Compare(e.from) < 0 {
 		return false
@@ -221,27 +218,27 @@ func (e *PendingEditor) covers(id StreamID) bool {
 	if n := len(e.list); n > 0 && id.Compare(e.list[n-1].ID) <= 0 {
 		return true
 	}
-	if !e.looked {
+	if !e.nextKnown {
 		e.findNext()
 	}
-	return e.last || id.Compare(e.next) < 0
+	return e.isLastRun || id.Compare(e.nextRunID) < 0
 }
 
 func (e *PendingEditor) findNext() {
-	side := e.s.now().Side
-	e.room = appendRunName(append(e.room[:0], e.prefix...), e.from)
-	rank, exact := side.Rank(sideRun, e.room)
+	meta := e.s.collection().Meta
+	e.nameBuf = appendRunName(append(e.nameBuf[:0], e.prefix...), e.from)
+	rank, exact := meta.Rank(metaRun, e.nameBuf)
 	if exact {
 		rank++
 	}
-	behind, ok := side.At(rank)
-	if e.looked, e.last = true, !ok || behind.Major != sideRun || !hasPrefix(behind.Name, e.prefix); !e.last {
-		e.next = runID(behind.Name[len(e.prefix):])
+	following, ok := meta.At(rank)
+	if e.nextKnown, e.isLastRun = true, !ok || following.Major != metaRun || !hasPrefix(following.Name, e.prefix); !e.isLastRun {
+		e.nextRunID = runID(following.Name[len(e.prefix):])
 	}
 }
 
-// place returns where an id is in the present run, or would be.
-func (e *PendingEditor) place(id StreamID) (at int, found bool) {
+// search returns the index of an ID in the current run, or where it would be inserted.
+func (e *PendingEditor) search(id StreamID) (at int, found bool) {
 	at = len(e.list)
 	for at > 0 && e.list[at-1].ID.Compare(id) >= 0 {
 		at--
@@ -252,7 +249,7 @@ func (e *PendingEditor) place(id StreamID) (at int, found bool) {
 // Find returns the pending entry of an id, or nil if it is not pending. It is valid until the next call.
 func (e *PendingEditor) Find(id StreamID) *StreamPending {
 	e.seek(id)
-	if at, found := e.place(id); found {
+	if at, found := e.search(id); found {
 		return &e.list[at]
 	}
 	return nil
@@ -261,7 +258,7 @@ func (e *PendingEditor) Find(id StreamID) *StreamPending {
 // Remove removes an id. It returns false if the id is not pending.
 func (e *PendingEditor) Remove(id StreamID) bool {
 	e.seek(id)
-	at, found := e.place(id)
+	at, found := e.search(id)
 	if found {
 		e.list = append(e.list[:at], e.list[at+1:]...)
 		e.dirty = true
@@ -272,7 +269,7 @@ func (e *PendingEditor) Remove(id StreamID) bool {
 // Put makes an entry pending, or changes it. The consumer's name must stay valid until Flush.
 func (e *PendingEditor) Put(p StreamPending) {
 	e.seek(p.ID)
-	at, found := e.place(p.ID)
+	at, found := e.search(p.ID)
 	if !found {
 		e.list = append(e.list, StreamPending{})
 		copy(e.list[at+1:], e.list[at:])
@@ -284,32 +281,32 @@ func (e *PendingEditor) Put(p StreamPending) {
 	}
 }
 
-// Flush writes the present run, as one or several.
+// Flush writes the current run, split into several if necessary.
 func (e *PendingEditor) Flush() {
 	if !e.dirty {
-		e.held, e.list = false, e.list[:0]
+		e.hasRun, e.list = false, e.list[:0]
 		return
 	}
 	first, from := e.stored, e.from // the first part keeps the name of the run
 	for rest := e.list; len(rest) > 0; {
 		n := 1
-		for n < min(len(rest), runMax) && rest[n].like(&rest[0]) {
+		for n < min(len(rest), runMax) && rest[n].canShareRun(&rest[0]) {
 			n++
 		}
 		name := e.name
 		if !first {
 			from = rest[0].ID
-			e.room = appendRunName(append(e.room[:0], e.prefix...), from)
-			name = e.room
+			e.nameBuf = appendRunName(append(e.nameBuf[:0], e.prefix...), from)
+			name = e.nameBuf
 		}
-		if e.value = appendPendingRun(e.value[:0], from, rest[:n]); !first || string(e.value) != string(e.was) {
-			e.s.tx.work.budget.spend(stepsOfRunWritten)
-			e.s.putSide(sideRun, name, e.value)
+		if e.valueBuf = appendPendingRun(e.valueBuf[:0], from, rest[:n]); !first || string(e.valueBuf) != string(e.storedValue) {
+			e.s.tx.work.budget.spend(stepsPerRunWritten)
+			e.s.putMeta(metaRun, name, e.valueBuf)
 		}
 		first, rest = false, rest[n:]
 	}
 	if e.stored && len(e.list) == 0 {
-		e.s.dropSide(sideRun, e.name)
+		e.s.deleteMeta(metaRun, e.name)
 	}
-	e.held, e.dirty, e.list = false, false, e.list[:0]
+	e.hasRun, e.dirty, e.list = false, false, e.list[:0]
 }

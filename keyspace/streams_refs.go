@@ -7,16 +7,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Refs says what deleting an entry does with groups that have the entry among their pending ones.
-type Refs uint8
+// RefPolicy says what deleting an entry does to groups in which the entry is pending.
+type RefPolicy uint8
 
 const (
-	RefsStay Refs = iota // the entry is deleted, and its id stays pending
-	RefsGo               // the id is removed from all groups too
-	RefsKeep             // the entry is kept until each group has read and acknowledged it
+	KeepRefs   RefPolicy = iota // KEEPREF: the entry is deleted, and its ID stays pending
+	DeleteRefs                  // DELREF: the ID is also removed from all groups
+	OnlyAcked                   // ACKED: the entry is kept until every group has read and acknowledged it
 )
 
-// RemoveRefs takes ids off the pending entries of all groups.
+// RemoveRefs removes IDs from the pending entries of all groups.
 func (s *Stream) RemoveRefs(ids []StreamID) {
 	if !s.live || len(ids) == 0 {
 		return
@@ -40,35 +40,35 @@ func (c *StreamContent) groupNames() (names [][]byte) {
 	return names
 }
 
-// Referred reports whether a group has not read an entry, or not acknowledged it.
-func (c *StreamContent) Referred(id StreamID) bool {
+// IsReferenced reports whether some group has not read an entry, or has not acknowledged it.
+func (c *StreamContent) IsReferenced(id StreamID) bool {
 	for _, g := range c.Groups() {
-		referred := g.Last.Compare(id) < 0
-		if !referred {
+		referenced := g.Last.Compare(id) < 0
+		if !referenced {
 			c.Pending(g.Name, id, id, func(*StreamPending) bool {
-				referred = true
+				referenced = true
 				return false
 			})
 		}
-		if referred {
+		if referenced {
 			return true
 		}
 	}
 	return false
 }
 
-// readByAll returns up to which id all groups have read; the last possible id if there is none.
+// readByAll returns the ID up to which all groups have read, or the last possible ID if there are no groups.
 func (c *StreamContent) readByAll() StreamID {
-	least := StreamIDMax()
+	lowest := StreamIDMax()
 	for _, g := range c.Groups() {
-		if g.Last.Compare(least) < 0 {
-			least = g.Last
+		if g.Last.Compare(lowest) < 0 {
+			lowest = g.Last
 		}
 	}
-	return least
+	return lowest
 }
 
-// pendingUpTo returns the ids that some group has not acknowledged, up to one, in order.
+// pendingUpTo returns the IDs up to last that some group has not acknowledged, in order.
 func (c *StreamContent) pendingUpTo(last StreamID) (ids []StreamID) {
 	for _, g := range c.Groups() {
 		c.Pending(g.Name, StreamID{}, last, func(p *StreamPending) bool {
@@ -80,11 +80,10 @@ func (c *StreamContent) pendingUpTo(last StreamID) (ids []StreamID) {
 	return slices.Compact(ids)
 }
 
-// trimRefs deletes those of the n oldest entries that refs allows to delete, and with RefsGo their pending ids. It returns how many entries
-// it deleted. With MAXLEN, a later entry goes in place of each one that has to stay.
-func (s *Stream) trimRefs(t *Trimming, n int) int {
+// trimRefs deletes those of the n oldest entries that t.Refs allows, and with DeleteRefs their pending IDs too. It returns how many entries it deleted. With MAXLEN, a later entry is deleted for each one that has to stay.
+func (s *Stream) trimRefs(t *TrimOptions, n int) int {
 	c, refs := s.Content(), t.Refs
-	if refs == RefsKeep {
+	if refs == OnlyAcked {
 		if !t.ByID && s.tx.Since(SemanticsOfRedis8) {
 			for _, id := range c.pendingUpTo(c.readByAll()) {
 				if c.rank(id) >= n {
@@ -102,21 +101,21 @@ func (s *Stream) trimRefs(t *Trimming, n int) int {
 	if n == 0 {
 		return 0
 	}
-	pending := c.pendingUpTo(c.edge(n - 1))
+	pending := c.pendingUpTo(c.idAt(n - 1))
 	pending = slices.DeleteFunc(pending, func(id StreamID) bool { return !c.Has(id) })
-	if refs == RefsGo {
-		s.trimFront(n)
+	if refs == DeleteRefs {
+		s.trimOldest(n)
 		s.RemoveRefs(pending)
 		return n
 	}
-	front := n
+	leading := n
 	if len(pending) > 0 {
-		front = c.rank(pending[0])
+		leading = c.rank(pending[0])
 	}
 	var later []StreamID // deleted one by one, since entries between them stay
-	if front < n {
+	if leading < n {
 		at := 0
-		c.IDs(front, n-front, func(id StreamID) {
+		c.IDs(leading, n-leading, func(id StreamID) {
 			for at < len(pending) && pending[at].Compare(id) < 0 {
 				at++
 			}
@@ -125,8 +124,8 @@ func (s *Stream) trimRefs(t *Trimming, n int) int {
 			}
 		})
 	}
-	s.trimFront(front)
-	return front + s.Delete(later)
+	s.trimOldest(leading)
+	return leading + s.Delete(later)
 }
 
 // IdlePending returns at most n pending entries of a group that were delivered at the time until or earlier and are still in the stream.
@@ -134,7 +133,7 @@ func (s *Stream) trimRefs(t *Trimming, n int) int {
 func (c *StreamContent) IdlePending(group []byte, until int64, n int) (list []StreamPending) {
 	older := func(a, b StreamPending) int { return cmp.Or(cmp.Compare(a.Delivered, b.Delivered), a.ID.Compare(b.ID)) }
 	c.eachRun(group, StreamID{}, func(run []StreamPending) bool {
-		if run[0].Delivered > until { // all of a run were delivered together
+		if run[0].Delivered > until { // all entries of a run were delivered together
 			return true
 		}
 		for _, p := range run {
@@ -142,7 +141,7 @@ func (c *StreamContent) IdlePending(group []byte, until int64, n int) (list []St
 				list = append(list, p)
 			}
 		}
-		if (len(list)-idleRoom)/2 > n {
+		if (len(list)-idleSlack)/2 > n {
 			slices.SortFunc(list, older)
 			list = list[:n]
 		}
@@ -152,11 +151,10 @@ func (c *StreamContent) IdlePending(group []byte, until int64, n int) (list []St
 	return list[:min(n, len(list))]
 }
 
-// idleRoom is how many entries IdlePending collects beyond 2n before it sorts them and drops the newest.
-const idleRoom = 1024
+// idleSlack is how many entries IdlePending collects beyond 2n before it sorts them and drops the newest.
+const idleSlack = 1024
 
-// GroupIdle reports whether a group has pending entries that were delivered that many milliseconds ago, or were released. Like GroupReady, it does
-// not count as a use of the key.
+// GroupIdle reports whether a group has pending entries that were delivered at least that many milliseconds ago, or were released. Like GroupReady, it does not count as an access to the key.
 func (v *View) GroupIdle(key, group []byte, millis int64) (found bool) {
 	it, ok := v.mv.Lookup(v.ks, key)
 	if !ok || it.Type != mvcc.Stream {

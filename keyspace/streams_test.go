@@ -105,7 +105,7 @@ func (m *streamModel) step(r *rig, tx *Tx, s *Stream) {
 		}
 	case 2:
 		keep := len(m.ids) - min(len(m.ids), r.rand.IntN(12))
-		s.Trim(&Trimming{Most: int64(keep)})
+		s.Trim(&TrimOptions{MaxLen: int64(keep)})
 		m.ids, m.entries = m.ids[len(m.ids)-keep:], m.entries[len(m.entries)-keep:]
 	case 3, 4, 5: // deliver new entries
 		from, _ := m.read[group].Next()
@@ -115,7 +115,7 @@ func (m *streamModel) step(r *rig, tx *Tx, s *Stream) {
 			return
 		}
 		s.Deliver(groupNow(s, group), []byte(consumer), ids, true)
-		s.See([]byte(group), []byte(consumer), true)
+		s.TouchConsumer([]byte(group), []byte(consumer), true)
 		for _, id := range ids {
 			list = putPending(list, StreamPending{id, []byte(consumer), tx.Now(), 1})
 		}
@@ -137,7 +137,7 @@ func (m *streamModel) step(r *rig, tx *Tx, s *Stream) {
 		p := StreamPending{id, []byte(consumer), tx.Now(), r.rand.Uint64N(5)}
 		e.Put(p)
 		e.Flush()
-		s.See([]byte(group), []byte(consumer), true)
+		s.TouchConsumer([]byte(group), []byte(consumer), true)
 		list = putPending(list, p)
 	case 11:
 		s.DropConsumer([]byte(group), []byte(consumer))
@@ -157,7 +157,7 @@ func groupNow(s *Stream, name string) StreamGroup {
 func TestStreamAgainstModel(t *testing.T) {
 	for seed := range uint64(8) {
 		r := newRig(t, seed)
-		r.space.PutInForce(SemanticsNewest)
+		r.space.SetSemantics(SemanticsNewest)
 		m := &streamModel{pending: map[string][]StreamPending{}, read: map[string]StreamID{}}
 		var states []string
 		var revs []uint64
@@ -167,7 +167,7 @@ func TestStreamAgainstModel(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				s.Make()
+				s.Create()
 				if i == 0 {
 					for _, g := range []string{"g", "gg"} {
 						s.PutGroup(&StreamGroup{Name: []byte(g)})

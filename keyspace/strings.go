@@ -14,8 +14,8 @@ const (
 	// read. This limit is part of what a command does, so it is the same on every node.
 	StringBytesMax = 512 << 20
 
-	// scratchBytesMax is the largest buffer for building values that is kept for later ones.
-	scratchBytesMax = 1 << 20
+	// valueBufMax is the largest buffer for building values that is kept for later ones.
+	valueBufMax = 1 << 20
 
 	intBytesMax = 20 // the longest 64-bit integer in decimal
 )
@@ -34,8 +34,7 @@ var (
 	ErrTooLong = errors.New("keyspace: string too long")
 )
 
-// Notes about a string value, in mvcc.Attr.Hint. They record Redis' internal form, which only OBJECT ENCODING shows. The numbers are on disk
-// and never reused.
+// Values of mvcc.Attr.Hint for a string. They record Redis' internal encoding, which only OBJECT ENCODING shows. The numbers are on disk and never reused.
 const (
 	HintContent uint8 = iota // "int", "embstr" or "raw", depending on the content
 	HintRaw                  // "raw": built in place
@@ -109,14 +108,14 @@ func (tx *Tx) Set(key, value []byte) {
 // SetAll sets every key in pairs to the value that follows it. It first prefetches the keys' memory, since waiting for one after the other
 // would take longer than all other work.
 func (tx *Tx) SetAll(pairs [][]byte) {
-	tx.MakeRoom(len(pairs) / 2)
+	tx.ReserveKeys(len(pairs) / 2)
 	for len(pairs) > 0 {
 		some := pairs[:min(len(pairs), 2*mvcc.PrefetchMax)]
 		var keys [mvcc.PrefetchMax][]byte
 		for i := range len(some) / 2 {
 			keys[i] = some[2*i]
 		}
-		tx.mv.View().PrefetchWrites(&tx.space.ahead, tx.ks, keys[:len(some)/2])
+		tx.mv.View().PrefetchWrites(&tx.space.prefetcher, tx.ks, keys[:len(some)/2])
 		for i := 0; i < len(some); i += 2 {
 			tx.Set(some[i], some[i+1])
 		}
@@ -139,9 +138,9 @@ func (tx *Tx) SetString(key, value []byte, o SetOptions) (bool, error) {
 		return false, ErrNoLease
 	case o.KeepTTL && ok:
 		a.Deadline, a.Lease = it.Deadline, it.Lease
-	case o.Deadline != 0 && o.Deadline <= tx.passed:
+	case o.Deadline != 0 && o.Deadline <= tx.expiryTime:
 		if !tx.Delete(key) {
-			tx.Notify(ClassNew, "new", key) // in Redis the key is created before it ends
+			tx.Notify(ClassNew, "new", key) // in Redis the key is created before it expires
 		}
 		return true, nil
 	}
@@ -155,7 +154,7 @@ func (tx *Tx) NotifySet(key []byte, o SetOptions) {
 	if o.Deadline != 0 || o.Lease != 0 {
 		tx.Notify(ClassGeneric, "expire", key)
 	}
-	if o.Deadline != 0 && o.Deadline <= tx.passed {
+	if o.Deadline != 0 && o.Deadline <= tx.expiryTime {
 		tx.Notify(ClassExpired, "expired", key)
 	}
 }
@@ -195,7 +194,7 @@ func (tx *Tx) Increment(key []byte, delta int64) (int64, error) {
 	return n, nil
 }
 
-// integer returns the integer that a string is. It does not read a long one from disk.
+// integer parses a string as an integer. It does not read a long string from disk.
 func (tx *Tx) integer(it *mvcc.Item) (int64, bool) {
 	switch {
 	case it.Len > intBytesMax:
@@ -218,7 +217,7 @@ func (tx *Tx) IncrementFloat(key, delta []byte) ([]byte, error) {
 		old = tx.Value(it)
 		a.Deadline, a.Lease = it.Deadline, it.Lease
 	}
-	tx.Numbers(old, delta)
+	tx.ChargeFloats(old, delta)
 	sum, err := FloatSum(old, delta)
 	if err != nil {
 		return nil, err
@@ -265,43 +264,41 @@ func (tx *Tx) SetRange(key []byte, offset int64, part []byte) (int, error) {
 	return max(it.Len, int(offset)+len(part)), nil
 }
 
-// spliceLeast is the length from which a string is not written again for a change of a part: see mvcc.Tx.Patch.
-const spliceLeast = 4 << 10
+// spliceMin is the length from which a partial change does not rewrite the whole string: see mvcc.Tx.Patch.
+const spliceMin = 4 << 10
 
-func (tx *Tx) splices(it *mvcc.Item) bool {
-	return it.Len >= spliceLeast
+func (tx *Tx) shouldSplice(it *mvcc.Item) bool {
+	return it.Len >= spliceMin
 }
 
-// splice writes part into a string from offset on. If the string is shorter than that, zeros fill the gap. part must not alias the buffer of
-// grown.
+// splice writes part into a string at offset. If the string is shorter than that, zeros fill the gap. part must not alias the buffer of copyForEdit.
 func (tx *Tx) splice(key []byte, it mvcc.Item, offset int, part []byte) {
-	it = tx.stretch(key, it, offset+len(part))
-	if tx.splices(&it) {
-		if f := tx.Fork(); it.Cold && f != nil { // before it is copied
-			f.MayRewriteString(it.Len)
+	it = tx.prepareSparseWrite(key, it, offset+len(part))
+	if tx.shouldSplice(&it) {
+		if f := tx.Scratch(); it.Cold && f != nil { // check before the string is copied
+			f.CheckStringRewrite(it.Len)
 		}
-		tx.work.more(min(it.Len/8, offset-it.Len)) // after a gap of an eighth of its length, the string moves
-		tx.work.more(2 * stepsOfChange)            // for the row of the part, and the bytes that it overwrites
-		tx.work.inScript(len(part) * stepsOfStoredByte)
+		tx.work.chargeBudgeted(min(it.Len/8, offset-it.Len)) // a gap of an eighth of its length or more makes the string move in memory
+		tx.work.chargeBudgeted(2 * stepsPerChange)           // for the row of the part, and the bytes that it overwrites
+		tx.work.chargeScriptOnly(len(part) * stepsPerStoredByte)
 		if tx.Since(SemanticsOfLongStrings) {
-			tx.mv.PatchLong(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
+			tx.mv.PatchLong(tx.ks, key, editedAttr(&it), tx.Value(it), offset, part)
 		} else {
-			tx.mv.Patch(tx.ks, key, grownAttr(&it), tx.Value(it), offset, part)
+			tx.mv.Patch(tx.ks, key, editedAttr(&it), tx.Value(it), offset, part)
 		}
 		return
 	}
-	b := tx.grown(it, offset+len(part))
+	b := tx.copyForEdit(it, offset+len(part))
 	copy(b[offset:], part)
-	tx.putGrown(key, it, b)
+	tx.putEdited(key, it, b)
 }
 
-// grown returns a copy of the item's value for building the next one. It is at least n bytes long, with zeros at the end, and valid until the
-// next call.
-func (tx *Tx) grown(it mvcc.Item, n int) []byte {
+// copyForEdit returns a copy of the item's value for building the next one. It is at least n bytes long, padded with zeros, and valid until the next call.
+func (tx *Tx) copyForEdit(it mvcc.Item, n int) []byte {
 	n = max(n, it.Len)
-	b := slices.Grow(tx.space.scratch[:0], n)[:n]
-	if cap(b) <= scratchBytesMax {
-		tx.space.scratch = b
+	b := slices.Grow(tx.space.valueBuf[:0], n)[:n]
+	if cap(b) <= valueBufMax {
+		tx.space.valueBuf = b
 	}
 	done := 0
 	if it.Len > 0 {
@@ -311,15 +308,15 @@ func (tx *Tx) grown(it mvcc.Item, n int) []byte {
 	return b
 }
 
-// putGrown stores a value made from grown. The deadline stays.
-func (tx *Tx) putGrown(key []byte, it mvcc.Item, value []byte) {
-	tx.Put(key, grownAttr(&it), value)
+// putEdited stores a value built with copyForEdit. The deadline is kept.
+func (tx *Tx) putEdited(key []byte, it mvcc.Item, value []byte) {
+	tx.Put(key, editedAttr(&it), value)
 }
 
-// putChanged is putGrown for a value that may differ from the item's in a few bytes only. A long value is then not written again as a whole.
+// putChanged is putEdited for a value that may differ from the item's in only a few bytes. A long value is then not rewritten as a whole.
 func (tx *Tx) putChanged(key []byte, it mvcc.Item, value []byte) {
-	if !tx.splices(&it) || len(value) != it.Len {
-		tx.putGrown(key, it, value)
+	if !tx.shouldSplice(&it) || len(value) != it.Len {
+		tx.putEdited(key, it, value)
 		return
 	}
 	old, from, to := tx.Value(it), 0, len(value)-1
@@ -332,7 +329,7 @@ func (tx *Tx) putChanged(key []byte, it mvcc.Item, value []byte) {
 	tx.splice(key, it, from, value[from:to+1])
 }
 
-func grownAttr(it *mvcc.Item) mvcc.Attr {
+func editedAttr(it *mvcc.Item) mvcc.Attr {
 	return mvcc.Attr{Type: mvcc.String, Hint: HintRaw, Deadline: it.Deadline, Lease: it.Lease}
 }
 

@@ -9,10 +9,10 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Increments whose result has to stay within bounds. If it would not, nothing is stored, or the bound is stored instead:
+// This file has increments whose result must stay within bounds. If it would not, either nothing is stored, or the bound is stored instead:
 //
-//	98 and 5, up to 100, saturated   100: 2 was added
-//	98 and 5, up to 100, saturated   100, and 2 was added
+//	98 plus 5, at most 100              98: nothing was added
+//	98 plus 5, at most 100, saturated   100: 2 was added
 
 // Errors of bounded increments.
 var (
@@ -24,21 +24,21 @@ var (
 	ErrAddedInfinite = errors.New("keyspace: difference is not finite")
 )
 
-// IntStep is an increment of an integer, with the bounds of its result, both included.
-type IntStep struct {
-	By, Least, Most int64
-	Saturate        bool
+// IntIncrement is an increment of an integer, with the bounds of its result, both included.
+type IntIncrement struct {
+	By, Min, Max int64
+	Saturate     bool
 }
 
-// From returns the result of the step for n, and what was added. ok is false if the result would be out of bounds.
-func (s IntStep) From(n int64) (sum, added int64, ok bool, err error) {
+// Apply returns n after the increment, and the amount added. ok is false if the result would be out of bounds.
+func (s IntIncrement) Apply(n int64) (sum, added int64, ok bool, err error) {
 	sum = n + s.By
 	above, below := s.By > 0 && sum < n, s.By < 0 && sum > n // the sum does not fit 64 bits
 	switch {
-	case above || !below && sum > s.Most:
-		sum = s.Most
-	case below || sum < s.Least:
-		sum = s.Least
+	case above || !below && sum > s.Max:
+		sum = s.Max
+	case below || sum < s.Min:
+		sum = s.Min
 	default:
 		return sum, s.By, true, nil
 	}
@@ -52,27 +52,26 @@ func (s IntStep) From(n int64) (sum, added int64, ok bool, err error) {
 	return sum, added, true, nil
 }
 
-// FloatStep is an increment in the arithmetic of FloatSum, with the bounds of its result, both included. A nil bound is the last finite
-// number, and an infinite one lies beyond it.
-type FloatStep struct {
-	By, Least, Most *big.Float
-	Saturate        bool
+// FloatIncrement is an increment in the arithmetic of FloatSum, with the bounds of its result, both included. A nil bound is the largest finite magnitude, and an infinite bound lies beyond it.
+type FloatIncrement struct {
+	By, Min, Max *big.Float
+	Saturate     bool
 }
 
 // Ordered reports whether the lower bound is not above the upper one.
-func (s FloatStep) Ordered() bool {
-	return cmp.Or(s.Least, floatEnd(true)).Cmp(cmp.Or(s.Most, floatEnd(false))) <= 0
+func (s FloatIncrement) Ordered() bool {
+	return cmp.Or(s.Min, floatLimit(true)).Cmp(cmp.Or(s.Max, floatLimit(false))) <= 0
 }
 
-// From is IntStep.From.
-func (s FloatStep) From(x *big.Float) (sum, added *big.Float, ok bool, err error) {
+// Apply is IntIncrement.Apply.
+func (s FloatIncrement) Apply(x *big.Float) (sum, added *big.Float, ok bool, err error) {
 	var bound *big.Float
 	sum = newFloat().Add(x, s.By)
-	switch most, least := floatBound(s.Most, false), floatBound(s.Least, true); {
-	case sum.Cmp(most) > 0:
-		sum, bound = most, s.Most
-	case sum.Cmp(least) < 0:
-		sum, bound = least, s.Least
+	switch hi, lo := floatBound(s.Max, false), floatBound(s.Min, true); {
+	case sum.Cmp(hi) > 0:
+		sum, bound = hi, s.Max
+	case sum.Cmp(lo) < 0:
+		sum, bound = lo, s.Min
 	default:
 		return sum, newFloat().Sub(sum, x), true, nil
 	}
@@ -100,17 +99,17 @@ func floatBound(x *big.Float, negative bool) *big.Float {
 	default:
 		return x
 	}
-	return floatEnd(negative)
+	return floatLimit(negative)
 }
 
-// floatEnd returns the last finite number. negative says at which end.
-func floatEnd(negative bool) *big.Float {
-	most := newFloat().SetUint64(1<<floatMantissaBits - 1)
-	most.SetMantExp(most, floatExponentMax-floatMantissaBits)
+// floatLimit returns the largest finite number, or the smallest if negative is true.
+func floatLimit(negative bool) *big.Float {
+	hi := newFloat().SetUint64(1<<floatMantissaBits - 1)
+	hi.SetMantExp(hi, floatExponentMax-floatMantissaBits)
 	if negative {
-		most.Neg(most)
+		hi.Neg(hi)
 	}
-	return most
+	return hi
 }
 
 // ParseFloat reads a number like FloatSum, but also accepts infinity.
@@ -122,26 +121,25 @@ func ParseFloat(b []byte) (*big.Float, bool) {
 	return x, ok
 }
 
-// Life says how a write changes a key's deadline. The zero value leaves it as it is.
-type Life struct {
+// TTLChange says how a write changes a key's deadline. The zero value leaves it as it is.
+type TTLChange struct {
 	Deadline int64 // in milliseconds of log time; 0 means none. One that has passed deletes the key
 	IfNone   bool  // set the deadline only if the key has neither a deadline nor a lease
 	Persist  bool  // remove deadline or lease
 }
 
-// IncrementWithin applies a step to the integer at key, 0 if there is none. It returns the result and what was added. If the step would leave
-// its bounds, nothing changes, not even the deadline.
-func (tx *Tx) IncrementWithin(key []byte, s IntStep, l Life) (n, added int64, err error) {
-	it, there, err := tx.str(key)
+// IncrementWithin applies an increment to the integer at key, 0 if there is none. It returns the result and the amount added. If the result would be out of bounds, nothing changes, not even the deadline.
+func (tx *Tx) IncrementWithin(key []byte, s IntIncrement, l TTLChange) (n, added int64, err error) {
+	it, exists, err := tx.str(key)
 	if err != nil {
 		return 0, 0, err
 	}
-	if there {
-		if n, there = tx.integer(&it); !there {
+	if exists {
+		if n, exists = tx.integer(&it); !exists {
 			return 0, 0, ErrNotInteger
 		}
 	}
-	n, added, ok, err := s.From(n)
+	n, added, ok, err := s.Apply(n)
 	if ok {
 		var digits [intBytesMax]byte
 		tx.putNumber(key, it, HintContent, strconv.AppendInt(digits[:0], n, 10), l, "incrby")
@@ -150,22 +148,22 @@ func (tx *Tx) IncrementWithin(key []byte, s IntStep, l Life) (n, added int64, er
 }
 
 // IncrementFloatWithin is IncrementWithin for numbers with fractions. Both results have the form of FloatSum.
-func (tx *Tx) IncrementFloatWithin(key []byte, s FloatStep, l Life) (sum, added []byte, err error) {
-	it, there, err := tx.str(key)
+func (tx *Tx) IncrementFloatWithin(key []byte, s FloatIncrement, l TTLChange) (sum, added []byte, err error) {
+	it, exists, err := tx.str(key)
 	if err != nil {
 		return nil, nil, err
 	}
 	x := newFloat()
-	if there {
-		tx.Numbers(tx.Value(it))
-		if x, there = ParseFloat(tx.Value(it)); !there {
+	if exists {
+		tx.ChargeFloats(tx.Value(it))
+		if x, exists = ParseFloat(tx.Value(it)); !exists {
 			return nil, nil, ErrNotFloat
 		}
 		if x.IsInf() {
 			return nil, nil, ErrInfinite
 		}
 	}
-	x, difference, ok, err := s.From(x)
+	x, difference, ok, err := s.Apply(x)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -177,12 +175,12 @@ func (tx *Tx) IncrementFloatWithin(key []byte, s FloatStep, l Life) (sum, added 
 }
 
 // putNumber stores the new value of an item, which may not exist yet.
-func (tx *Tx) putNumber(key []byte, it mvcc.Item, hint uint8, value []byte, l Life, event string) {
+func (tx *Tx) putNumber(key []byte, it mvcc.Item, hint uint8, value []byte, l TTLChange, event string) {
 	a := mvcc.Attr{Type: mvcc.String, Hint: hint, Deadline: it.Deadline, Lease: it.Lease}
-	mortal := a.Deadline != 0 || a.Lease != 0
-	expires := l.Deadline != 0 && !(l.IfNone && mortal)
+	hasTTL := a.Deadline != 0 || a.Lease != 0
+	expires := l.Deadline != 0 && !(l.IfNone && hasTTL)
 	switch {
-	case expires && l.Deadline <= tx.passed:
+	case expires && l.Deadline <= tx.expiryTime:
 		if tx.Delete(key) {
 			tx.Notify(ClassGeneric, "del", key)
 		}
@@ -195,15 +193,15 @@ func (tx *Tx) putNumber(key []byte, it mvcc.Item, hint uint8, value []byte, l Li
 	switch {
 	case expires:
 		tx.Notify(ClassGeneric, "expire", key)
-	case l.Persist && mortal:
+	case l.Persist && hasTTL:
 		tx.Notify(ClassGeneric, "persist", key)
 	}
 }
 
-// Integer returns the integer at key, 0 if there is none; false if the value is something else. The look-up leaves no trace.
+// Integer returns the integer at key, 0 if there is none; false if the value is something else. The lookup raises no event and does not count as an access.
 func (v *View) Integer(key []byte) (int64, bool) {
-	it, there := v.Find(key)
-	if !there {
+	it, exists := v.Find(key)
+	if !exists {
 		return 0, true
 	}
 	if it.Type != mvcc.String {

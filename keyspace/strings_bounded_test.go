@@ -15,27 +15,27 @@ func TestIntStep(t *testing.T) {
 		return near + r.Int64N(7) - 3
 	}
 	for range 200_000 {
-		n, s := some(), IntStep{By: some(), Least: some(), Most: some(), Saturate: r.IntN(2) == 0}
-		s.Least, s.Most = min(s.Least, s.Most), max(s.Least, s.Most)
+		n, s := some(), IntIncrement{By: some(), Min: some(), Max: some(), Saturate: r.IntN(2) == 0}
+		s.Min, s.Max = min(s.Min, s.Max), max(s.Min, s.Max)
 		want, wantOK, wantErr := slowStep(s, n)
-		sum, added, ok, err := s.From(n)
+		sum, added, ok, err := s.Apply(n)
 		if sum != want || ok != wantOK || err != wantErr || err == nil && added != sum-n {
 			t.Fatalf("%+v from %d = %d %d %t %v, want %d %t %v", s, n, sum, added, ok, err, want, wantOK, wantErr)
 		}
 	}
 }
 
-func slowStep(s IntStep, n int64) (sum int64, ok bool, err error) {
+func slowStep(s IntIncrement, n int64) (sum int64, ok bool, err error) {
 	x := new(big.Int).Add(big.NewInt(n), big.NewInt(s.By))
-	least, most := big.NewInt(s.Least), big.NewInt(s.Most)
-	inside := x.Cmp(least) >= 0 && x.Cmp(most) <= 0
+	lowest, highest := big.NewInt(s.Min), big.NewInt(s.Max)
+	inside := x.Cmp(lowest) >= 0 && x.Cmp(highest) <= 0
 	if !inside && !s.Saturate {
 		return n, false, nil
 	}
-	if x.Cmp(least) < 0 {
-		x = least
-	} else if x.Cmp(most) > 0 {
-		x = most
+	if x.Cmp(lowest) < 0 {
+		x = lowest
+	} else if x.Cmp(highest) > 0 {
+		x = highest
 	}
 	if !new(big.Int).Sub(x, big.NewInt(n)).IsInt64() {
 		return n, false, ErrAddedOverflow
@@ -52,35 +52,35 @@ func TestFloatStepAtTheEnd(t *testing.T) {
 		}
 		return x
 	}
-	const most = "0x1.fffffffffffffffep+16383"
+	const highest = "0x1.fffffffffffffffep+16383"
 	for _, c := range []struct {
-		from, by, least, most string
-		saturate              bool
-		want                  string // empty means out of bounds
-		err                   error
+		from, by, lowest, highest string
+		saturate                  bool
+		want                      string // empty means out of bounds
+		err                       error
 	}{
 		{from: "1e4932", by: "1e4932"},
-		{from: "1e4932", by: "1e4932", saturate: true, want: most},
-		{from: "-1e4932", by: "-1e4932", least: "-inf", saturate: true, err: ErrAddedInfinite},
-		{from: "0", by: most, want: most},
-		{from: most, by: "0", want: most},
-		{from: "0", by: "1", least: "inf", most: "inf"},
-		{from: "1e4932", by: "1e4932", most: "inf", saturate: true, err: ErrAddedInfinite},
-		{from: "1e4932", by: "1e4932", most: "inf"},
-		{from: "0", by: "1", least: "inf", most: "inf", saturate: true, err: ErrAddedInfinite},
-		{from: "0", by: "1", least: "-inf", most: "-inf", saturate: true, err: ErrAddedInfinite},
-		{from: "0", by: "1", least: "-inf", most: "inf", saturate: true, want: "1"},
-		{from: "-" + most, by: "1", least: "0", saturate: true, want: "0"},
-		{from: "-" + most, by: "1", least: "1e4932", saturate: true, err: ErrAddedInfinite},
+		{from: "1e4932", by: "1e4932", saturate: true, want: highest},
+		{from: "-1e4932", by: "-1e4932", lowest: "-inf", saturate: true, err: ErrAddedInfinite},
+		{from: "0", by: highest, want: highest},
+		{from: highest, by: "0", want: highest},
+		{from: "0", by: "1", lowest: "inf", highest: "inf"},
+		{from: "1e4932", by: "1e4932", highest: "inf", saturate: true, err: ErrAddedInfinite},
+		{from: "1e4932", by: "1e4932", highest: "inf"},
+		{from: "0", by: "1", lowest: "inf", highest: "inf", saturate: true, err: ErrAddedInfinite},
+		{from: "0", by: "1", lowest: "-inf", highest: "-inf", saturate: true, err: ErrAddedInfinite},
+		{from: "0", by: "1", lowest: "-inf", highest: "inf", saturate: true, want: "1"},
+		{from: "-" + highest, by: "1", lowest: "0", saturate: true, want: "0"},
+		{from: "-" + highest, by: "1", lowest: "1e4932", saturate: true, err: ErrAddedInfinite},
 	} {
-		s := FloatStep{By: float(c.by), Saturate: c.saturate}
-		if c.least != "" {
-			s.Least = float(c.least)
+		s := FloatIncrement{By: float(c.by), Saturate: c.saturate}
+		if c.lowest != "" {
+			s.Min = float(c.lowest)
 		}
-		if c.most != "" {
-			s.Most = float(c.most)
+		if c.highest != "" {
+			s.Max = float(c.highest)
 		}
-		sum, _, ok, err := s.From(float(c.from))
+		sum, _, ok, err := s.Apply(float(c.from))
 		if err != c.err || ok != (c.want != "") || ok && sum.Cmp(float(c.want)) != 0 {
 			t.Errorf("%+v = %s %t %v", c, sum.Text('p', 20), ok, err)
 		}

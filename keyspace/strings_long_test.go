@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// longString is a string that commands change in part, beside plain bytes.
+// longString compares a string that commands change in part with a plain byte slice.
 type longString struct {
 	t    *testing.T
 	rand *rand.Rand
@@ -48,30 +48,30 @@ func (m *longString) step(tx *Tx) {
 			m.farFields(tx)
 			return
 		}
-		set := FieldOp{Act: FieldSet, Bits: uint(1 + m.rand.IntN(63)), Offset: int64(at*8 + m.rand.IntN(8)), Value: 1}
-		see := FieldOp{Act: FieldGet, Bits: 20, Offset: max(0, set.Offset-int64(m.rand.IntN(100)))}
+		set := FieldOp{Action: FieldSet, Bits: uint(1 + m.rand.IntN(63)), Offset: int64(at*8 + m.rand.IntN(8)), Value: 1}
+		see := FieldOp{Action: FieldGet, Bits: 20, Offset: max(0, set.Offset-int64(m.rand.IntN(100)))}
 		before := set.read(m.want)
 		m.reach(int(set.Offset+int64(set.Bits)+7) / 8)
 		storeBits(m.want, set.Offset, set.Bits, 1)
-		out, err := tx.Fields(key, []FieldOp{set, see})
+		out, err := tx.Bitfield(key, []FieldOp{set, see})
 		if err != nil || out[0].Value != before || out[1].Value != see.read(m.want) {
 			m.t.Fatalf("BITFIELD = %v, %v; want %d and %d", out, err, before, see.read(m.want))
 		}
 	}
 }
 
-// farFields is a BITFIELD with fields anywhere in the string, or behind its end.
+// farFields is a BITFIELD with fields anywhere in the string, or beyond its end.
 func (m *longString) farFields(tx *Tx) {
 	var ops []FieldOp
 	for range 1 + m.rand.IntN(5) {
-		ops = append(ops, FieldOp{Act: FieldGet + FieldAct(m.rand.IntN(2)), Bits: uint(1 + m.rand.IntN(63)), Offset: int64(m.rand.IntN(8*len(m.want) + 99)), Value: m.rand.Int64N(2)})
+		ops = append(ops, FieldOp{Action: FieldGet + FieldAction(m.rand.IntN(2)), Bits: uint(1 + m.rand.IntN(63)), Offset: int64(m.rand.IntN(8*len(m.want) + 99)), Value: m.rand.Int64N(2)})
 	}
 	for _, op := range ops {
-		if op.Act == FieldSet {
+		if op.Action == FieldSet {
 			m.reach(int(op.Offset+int64(op.Bits)+7) / 8)
 		}
 	}
-	out, err := tx.Fields([]byte("s"), ops)
+	out, err := tx.Bitfield([]byte("s"), ops)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -79,33 +79,32 @@ func (m *longString) farFields(tx *Tx) {
 		if before := op.read(m.want); out[i].Value != before {
 			m.t.Fatalf("operation %d of %v = %d, want %d", i, ops, out[i].Value, before)
 		}
-		if op.Act == FieldSet {
+		if op.Action == FieldSet {
 			storeBits(m.want, op.Offset, op.Bits, uint64(op.Value))
 		}
 	}
 }
 
-// TestLongStringModel: a long string that is changed in part equals one that is written as a whole each time, at every revision and after a
-// start.
+// TestLongStringModel: a long string that is changed in part equals one that is written as a whole each time, at every revision and after a restart.
 func TestLongStringModel(t *testing.T) {
 	for seed := range uint64(4) {
 		r := newRig(t, seed)
 		m := &longString{t: t, rand: rand.New(rand.NewPCG(seed, 3)), want: bytes.Repeat([]byte("long"), 3000)}
 		r.apply(1000, func(tx *Tx) { tx.SetRange([]byte("s"), 0, m.want) })
-		past := map[uint64][]byte{r.store.Revision(): bytes.Clone(m.want)}
+		history := map[uint64][]byte{r.store.Revision(): bytes.Clone(m.want)}
 		for i := range 200 {
 			r.apply(1000, func(tx *Tx) {
 				for range 1 + m.rand.IntN(3) {
 					m.step(tx)
 				}
 			})
-			past[r.store.Revision()] = bytes.Clone(m.want)
+			history[r.store.Revision()] = bytes.Clone(m.want)
 			if i == 100 {
 				r.restart()
 			}
 		}
 		r.restart()
-		for rev, want := range past {
+		for rev, want := range history {
 			v, err := r.space.At(0, rev)
 			if err != nil {
 				t.Fatal(err)
@@ -120,7 +119,7 @@ func TestLongStringModel(t *testing.T) {
 // TestLongStringInOneTransaction: the bytes that a transaction writes depend on its changes of a long string, and not on the string's length.
 // This includes a BITFIELD whose fields are far apart. HISTORY shows each step.
 func TestLongStringInOneTransaction(t *testing.T) {
-	const length, bits, most = 64 << 10, 3000, 8 << 20
+	const length, bits, limit = 64 << 10, 3000, 8 << 20
 	key := []byte("s")
 	for name, change := range map[string]func(tx *Tx){
 		"SETBIT": func(tx *Tx) {
@@ -133,9 +132,9 @@ func TestLongStringInOneTransaction(t *testing.T) {
 		"BITFIELD": func(tx *Tx) {
 			var ops []FieldOp
 			for i := range bits {
-				ops = append(ops, FieldOp{Act: FieldSet, Bits: 1, Offset: int64(i * 170), Value: 1})
+				ops = append(ops, FieldOp{Action: FieldSet, Bits: 1, Offset: int64(i * 170), Value: 1})
 			}
-			if _, err := tx.Fields(key, ops); err != nil {
+			if _, err := tx.Bitfield(key, ops); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -147,8 +146,8 @@ func TestLongStringInOneTransaction(t *testing.T) {
 			}
 			change(tx)
 		})
-		if n := r.store.Touched(); n > most {
-			t.Errorf("%s: %d bytes were written, want %d at most", name, n, most)
+		if n := r.store.MemtableBytesWritten(); n > limit {
+			t.Errorf("%s: %d bytes were written, want %d at most", name, n, limit)
 		}
 		view, versions := r.space.View(0, 1000, 1000, true), 0
 		if err := view.History(key, HistoryRange{}, func(v mvcc.Version, value []byte) {

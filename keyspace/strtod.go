@@ -10,9 +10,8 @@ import (
 
 func isSpace(c byte) bool { return c == ' ' || '\t' <= c && c <= '\r' }
 
-// LeadingFloat reads a number from the front of b like C's strtod. It returns the number of bytes read, or 0 if there is no number. outside
-// says that the number was too large, and is infinite, or too small, and is zero.
-func LeadingFloat(b []byte) (f float64, n int, outside bool) {
+// LeadingFloat reads a number from the start of b like C's strtod. It returns the number of bytes read, or 0 if there is no number. outOfRange means that the number was too large and became infinite, or too small and became zero.
+func LeadingFloat(b []byte) (f float64, n int, outOfRange bool) {
 	start := 0
 	for start < len(b) && isSpace(b[start]) {
 		start++
@@ -42,13 +41,12 @@ func LeadingFloat(b []byte) (f float64, n int, outside bool) {
 	return f, end, math.IsInf(f, 0) || f == 0 && len(bytes.Trim(digits, "0.")) > 0
 }
 
-// parseNumber is strconv.ParseFloat for a text that is a number. Near the ends of the range that takes 30 us, and a fraction gives the same
-// result in a tenth of the time.
+// parseNumber is strconv.ParseFloat for a text that is known to be a number. Near the ends of the range strconv takes 30 us, while big.Rat gives the same result in a tenth of the time.
 func parseNumber(text string) float64 {
-	const exponentLeast, exponentMost, textMax = 290, 400, 100
+	const exponentMin, exponentMax, textMax = 290, 400, 100
 	if at := strings.IndexAny(text, "eExX"); at > 0 && len(text) <= textMax && text[at]|0x20 == 'e' {
 		var exact big.Rat
-		if e, err := strconv.Atoi(strings.TrimLeft(text[at+1:], "+-")); err == nil && exponentLeast <= e && e <= exponentMost {
+		if e, err := strconv.Atoi(strings.TrimLeft(text[at+1:], "+-")); err == nil && exponentMin <= e && e <= exponentMax {
 			if _, ok := exact.SetString(text); ok && exact.Sign() != 0 {
 				f, _ := exact.Float64()
 				return f

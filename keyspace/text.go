@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// textQuickMax is how many bytes of a string an event loop or apply may walk over. That takes about a millisecond.
+	// textQuickMax is how many bytes of a string an event loop or apply may scan. That takes about a millisecond.
 	textQuickMax = 4 << 20
 
-	textPiece = 32 << 10 // bytes that a walk takes at once; they stay in the processor's cache
+	textPiece = 32 << 10 // bytes that a scan processes at once; they fit the CPU cache
 )
 
 // Text is a string of any length, for reading. It is valid as long as its view. If the view pauses, it is read without the lock.
 type Text struct {
-	v     *View
-	plain []byte
-	held  *mvcc.HeldValue // instead of plain
+	v      *View
+	plain  []byte
+	pinned *mvcc.PinnedValue // used instead of plain if not nil
 }
 
 // Text is String for a command that may read much of it.
@@ -32,73 +32,73 @@ func (v *View) Text(key []byte) (t Text, ok bool, err error) {
 	if it.Type != mvcc.String {
 		return Text{v: v}, false, ErrWrongType
 	}
-	v.noteUse(it)
+	v.recordAccess(it)
 	return v.text(it), true, nil
 }
 
 func (v *View) text(it mvcc.Item) Text {
 	switch {
-	case v.kept != nil:
-		return Text{v: v, held: v.kept.keys[string(it.Key)].value}
-	case !v.Pauses || it.Cold:
+	case v.pinnedKeys != nil:
+		return Text{v: v, pinned: v.pinnedKeys.keys[string(it.Key)].value}
+	case !v.MayPause || it.Cold:
 		return Text{v: v, plain: v.Peek(it)}
-	case it.Len < mvcc.HeldLeast:
-		return Text{v: v, plain: v.stay(it.Value)}
+	case it.Len < mvcc.PinnedLenMin:
+		return Text{v: v, plain: v.stableBytes(it.Value)}
 	}
-	h, value := v.holdings(), v.mv.HoldValue(it)
+	h, value := v.pinSet(), v.mv.PinValue(it)
 	h.values = append(h.values, value)
-	return Text{v: v, held: value}
+	return Text{v: v, pinned: value}
 }
 
 // Len returns the length in bytes.
 func (t Text) Len() int {
-	if t.held != nil {
-		return t.held.Len()
+	if t.pinned != nil {
+		return t.pinned.Len()
 	}
 	return len(t.plain)
 }
 
 // Read fills dst with the bytes from an offset on. There must be that many.
 func (t Text) Read(dst []byte, at int) {
-	if t.held != nil {
-		t.held.Read(dst, at)
+	if t.pinned != nil {
+		t.pinned.Read(dst, at)
 	} else {
 		copy(dst, t.plain[at:])
 	}
 }
 
-// sparseLeast is the length from which the copy of a text leaves out its gaps.
-const sparseLeast = 64 << 20
+// sparseCopyMin is the length from which the copy of a text skips its gaps.
+const sparseCopyMin = 64 << 20
 
 // Bytes returns all of the text in one slice.
 func (t Text) Bytes() (b []byte) {
-	if t.held == nil {
+	if t.pinned == nil {
 		return t.plain
 	}
 	t.v.Unlocked(func() {
-		if t.Len() >= sparseLeast {
-			b = t.held.Sparse()
+		if t.Len() >= sparseCopyMin {
+			b = t.pinned.Sparse()
 			return
 		}
 		b = make([]byte, t.Len())
-		t.held.Read(b, 0)
+		t.pinned.Read(b, 0)
 	})
 	return b
 }
 
-// each calls fn with the bytes from..to in pieces, until fn returns false. A hurried view notes NeedLong if that takes too long.
+// each calls fn with the bytes from..to in pieces, until fn returns false. A view that defers long reads sets NeedLong if that takes too long.
 func (t Text) each(from, to int, fn func(piece []byte, at int) bool) {
 	t.v.Unlocked(func() {
 		var piece []byte
 		for at := from; at < to; at += len(piece) {
-			if at > from && t.tooLong(to-from) {
+			if at > from && t.deferIfLong(to-from) {
 				return
 			}
-			if n := min(textPiece, to-at); t.held == nil {
+			if n := min(textPiece, to-at); t.pinned == nil {
 				piece = t.plain[at : at+n]
 			} else {
 				piece = slices.Grow(piece[:0], n)[:n]
-				t.held.Read(piece, at)
+				t.pinned.Read(piece, at)
 			}
 			if !fn(piece, at) {
 				return
@@ -107,11 +107,11 @@ func (t Text) each(from, to int, fn func(piece []byte, at int) bool) {
 	})
 }
 
-func (t Text) tooLong(n int) bool {
-	if n <= textQuickMax || !t.v.Hurried() {
+func (t Text) deferIfLong(n int) bool {
+	if n <= textQuickMax || !t.v.DefersLongReads() {
 		return false
 	}
-	t.v.PutOff()
+	t.v.DeferRead()
 	return true
 }
 
@@ -160,17 +160,16 @@ func (t Text) Digest() []byte {
 	return fmt.Appendf(nil, "%0*x", digestLen, sum.Sum64())
 }
 
-// Fetch reads the long strings among some keys from disk, up to most bytes, and releases the lock meanwhile. The result is for View.Reuse, of a
-// view that is made afterwards. That view reads again what has changed, or could not be read.
-func (s *Space) Fetch(db uint32, args [][]byte, positions []int, most int64) []mvcc.Loaded {
-	var values loaded
+// Fetch reads the long strings among some keys from disk, up to limit bytes, and releases the lock while it reads. Pass the result to View.Reuse of a view that is created afterwards. That view reloads any value that has changed or could not be read.
+func (s *Space) Fetch(db uint32, args [][]byte, positions []int, limit int64) []mvcc.Loaded {
+	var values loadedValues
 	for _, at := range positions[:min(len(positions), loadedMax)] {
 		v := s.View(db, 0, 0, true)
 		it, _ := v.mv.Lookup(v.ks, args[at])
-		if _, again := values.find(&it); again || !it.Cold || it.Len < mvcc.LongString || int64(it.Len) > most {
+		if _, duplicate := values.find(&it); duplicate || !it.Cold || it.Len < mvcc.LongString || int64(it.Len) > limit {
 			continue
 		}
-		most, v.Pauses = most-int64(it.Len), true
+		limit, v.MayPause = limit-int64(it.Len), true
 		v.Unlocked(func() {
 			if b, err := v.mv.Load(it); err == nil {
 				values.add(&it, b)

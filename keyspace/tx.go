@@ -7,59 +7,58 @@ import (
 // Tx is one request: a command, or all commands of a MULTI. It runs in apply, and is the only writer. Time and random numbers come from the
 // log entry. Byte strings that it returns alias the store and are valid until the next write of the same key.
 type Tx struct {
-	space      *Space
-	mv         *mvcc.Tx
-	batch      *mvcc.Batch
-	now        int64
-	passed     int64 // deadlines up to it have passed: now, but see Follow and Space.TimeIn
-	counted    int64 // from when time to live is counted; see CountFrom
-	rng        rng
-	views      rng // seeds of views, which only affect replies
-	db         uint32
-	ks         mvcc.Keyspace
-	overdue    bool     // some key may be past its deadline, so even a Put without a look-up has to check
-	tracked    int      // how many of the changes are in the deadlines and attachments of Space
-	configured bool     // Configure was called: the row of directives goes with the commit
-	undo       []func() // undoes changes of Leases on Rollback; in the order of the changes
-	newsBefore int      // number of messages of requests before this one
-	lastMicros int64    // Space.micros before this request
-	told       Class    // events that have subscribers
-	used       mvcc.Ref // the key whose use was counted last
-	lookups    Lookups  // of reads
-	steps      Work     // without those of changes
-	work       meter
-	loaded     loaded
-	allowance  mvcc.Allowance // what the request may still make: see Bounded
-	readOnly   bool           // see ReadOnly
+	space          *Space
+	mv             *mvcc.Tx
+	batch          *mvcc.Batch
+	now            int64
+	expiryTime     int64 // deadlines up to this time have passed; usually now, but see MarkFromSource and Space.TimeIn
+	ttlBase        int64 // the time from which TTLs count; see SetTTLBase
+	rng            rng
+	viewSeeds      rng // generates the seeds of views, which affect only replies
+	db             uint32
+	ks             mvcc.Keyspace
+	mayHaveExpired bool     // some key may have expired, so even a Put without a lookup has to check
+	trackedChanges int      // number of changes that the deadlines and lease attachments of Space already reflect
+	configChanged  bool     // Configure was called, so Commit writes the row of directives
+	undo           []func() // undoes changes to the Space on Rollback; in the order of the changes
+	messagesBefore int      // number of messages queued by earlier requests
+	microsBefore   int64    // Space.lastScriptMicros before this request
+	notifyClasses  Class    // enabled event classes; none if this node has no subscribers
+	lastAccessed   mvcc.Ref // the key whose access was recorded last
+	lookups        Lookups  // of reads
+	steps          Work     // excluding the steps for changes
+	work           meter
+	loaded         loadedValues
+	allowance      mvcc.Allowance // remaining memory of the request: see SetBounded
+	readOnly       bool           // see ReadOnly
 }
 
-// Mark is a place in a Tx to which Rollback can return.
+// Mark is a savepoint in a Tx to which Rollback can return.
 type Mark struct {
 	mv       mvcc.Mark
 	changes  int
 	undo     int
-	news     int
+	messages int
 	micros   int64
-	progress int // of a fork
+	progress int // number of changes on a scratch store
 }
 
-// Begin starts the next request of a batch. now is log time in milliseconds, and seed belongs to the request. The Tx is used again after
-// Commit or Abort. Begin needs the store's lock.
+// Begin starts the next request of a batch. now is log time in milliseconds, and seed is the request's random seed. The Tx is reused after Commit or Abort. Begin needs the store's lock.
 func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 	tx := &s.tx
 	undo := tx.undo[:0]
 	*tx = Tx{}
 	tx.space, tx.mv, tx.batch, tx.undo = s, b.Tx(), b, undo
-	tx.now, tx.passed, tx.counted, tx.rng.state, tx.views.state, tx.newsBefore = now, now, now, seed, ^seed, len(s.news.list)
-	tx.lastMicros = s.micros
-	s.Store.TypesBeginGenerations(tx.Since(SemanticsOfTxn))
-	tx.allowance = mvcc.Allow(s.bounds.resultBytes)
+	tx.now, tx.expiryTime, tx.ttlBase, tx.rng.state, tx.viewSeeds.state, tx.messagesBefore = now, now, now, seed, ^seed, len(s.messages.list)
+	tx.microsBefore = s.lastScriptMicros
+	s.Store.SetTypeChangeRecreates(tx.Since(SemanticsOfTxn))
+	tx.allowance = mvcc.NewAllowance(s.bounds.resultBytes)
 	tx.work.steps = &tx.steps
 	s.budget.Reset(s.bounds.requestSteps)
-	s.budget.hasDebts = !tx.Since(SemanticsOfRelease4)
-	tx.overdue = s.due.reached(now) || s.fields.reached(now)
-	if s.hearing {
-		tx.told = s.classes
+	s.budget.defersSteps = !tx.Since(SemanticsOfRelease4)
+	tx.mayHaveExpired = s.keyDeadlines.reached(now) || s.fieldDeadlines.reached(now)
+	if s.hasSubscribers {
+		tx.notifyClasses = s.notifyClasses
 	}
 	tx.Select(0)
 	return tx
@@ -68,8 +67,8 @@ func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 // Select makes db the database of the following calls.
 func (tx *Tx) Select(db uint32) {
 	tx.db, tx.ks = db, tx.mv.Keyspace(db)
-	if len(tx.space.locks) > 0 && !tx.follows() {
-		tx.passed = tx.space.TimeIn(db, tx.now)
+	if len(tx.space.locks) > 0 && !tx.fromSource() {
+		tx.expiryTime = tx.space.TimeIn(db, tx.now)
 	}
 }
 
@@ -79,17 +78,16 @@ func (tx *Tx) Database() uint32 { return tx.db }
 // Now returns the request's log time in milliseconds since the Unix epoch.
 func (tx *Tx) Now() int64 { return tx.now }
 
-// CountFrom sets the proposer's time for the request. If the group could not work for some time, log time is behind it, because one batch may
-// move it only so far, and will catch up soon. Time to live already counts from the proposer's time, since it would be too short otherwise.
-func (tx *Tx) CountFrom(proposed int64) { tx.counted = max(tx.now, proposed) }
+// SetTTLBase sets the proposer's time for the request. After the group was unavailable for a while, log time lags behind that time, because one batch may advance it only so far; it catches up soon. TTLs already count from the proposer's time, because they would otherwise be too short.
+func (tx *Tx) SetTTLBase(proposed int64) { tx.ttlBase = max(tx.now, proposed) }
 
-// Counted returns the time from which time to live counts: Now, or later.
-func (tx *Tx) Counted() int64 { return tx.counted }
+// TTLBase returns the time from which TTLs count: Now, or later.
+func (tx *Tx) TTLBase() int64 { return tx.ttlBase }
 
 // Rand returns the next random number, which is the same on every replica.
 func (tx *Tx) Rand() uint64 { return tx.rng.next() }
 
-// Lookup finds a live key. If the key is past its deadline, this request deletes it first.
+// Lookup finds a live key. If the key has expired, this request deletes it first.
 func (tx *Tx) Lookup(key []byte) (mvcc.Item, bool) { return tx.lookup(tx.ks, key) }
 
 func (tx *Tx) lookup(ks mvcc.Keyspace, key []byte) (it mvcc.Item, ok bool) {
@@ -104,24 +102,24 @@ func (tx *Tx) find(it *mvcc.Item, ks mvcc.Keyspace, key []byte) bool {
 	if !tx.mv.LookupInto(it, ks, key) {
 		return false
 	}
-	if tx.space.ended(it.Attr, tx.passed) {
-		tx.end(ks, key)
+	if tx.space.isExpired(it.Attr, tx.expiryTime) {
+		tx.deleteExpired(ks, key)
 		return false
 	}
-	if tx.overdue && tx.hollow(*it) {
-		tx.endHollow(ks, key)
+	if tx.mayHaveExpired && tx.allFieldsExpired(*it) {
+		tx.deleteExpiredHash(ks, key)
 		return false
 	}
 	return true
 }
 
-// end deletes a key past its deadline.
-func (tx *Tx) end(ks mvcc.Keyspace, key []byte) {
-	if tx.mv.Delete(ks, key); ks == mvcc.DraftSpace {
+// deleteExpired deletes an expired key.
+func (tx *Tx) deleteExpired(ks mvcc.Keyspace, key []byte) {
+	if tx.mv.Delete(ks, key); ks == mvcc.StagingSpace {
 		return
 	}
 	tx.space.Expired++
-	tx.notifyOf(ks, ClassExpired, "expired", key)
+	tx.notifyKeyspace(ks, ClassExpired, "expired", key)
 }
 
 // Value returns the item's value, and reads it from disk if it is cold.
@@ -148,11 +146,11 @@ type DiskError struct{ Err error }
 
 func (e *DiskError) Error() string { return "keyspace: read value: " + e.Err.Error() }
 
-// Put gives key a value and attributes, and creates or replaces it, whatever its type. A key past its deadline is deleted first.
+// Put gives key a value and attributes, and creates or replaces it, whatever its type. An expired key is deleted first.
 func (tx *Tx) Put(key []byte, a mvcc.Attr, value []byte) { tx.put(tx.ks, key, a, value) }
 
 func (tx *Tx) put(ks mvcc.Keyspace, key []byte, a mvcc.Attr, value []byte) {
-	if tx.overdue {
+	if tx.mayHaveExpired {
 		tx.lookup(ks, key)
 	}
 	tx.putFound(ks, key, a, value)
@@ -160,11 +158,11 @@ func (tx *Tx) put(ks mvcc.Keyspace, key []byte, a mvcc.Attr, value []byte) {
 
 // putFound is put for a key that was looked up just now.
 func (tx *Tx) putFound(ks mvcc.Keyspace, key []byte, a mvcc.Attr, value []byte) {
-	tx.overdue = tx.overdue || a.Deadline != 0 && a.Deadline <= tx.passed
+	tx.mayHaveExpired = tx.mayHaveExpired || a.Deadline != 0 && a.Deadline <= tx.expiryTime
 	tx.mv.Put(ks, key, a, value)
-	if tx.told&ClassNew != 0 {
+	if tx.notifyClasses&ClassNew != 0 {
 		if changes := tx.mv.Changes(); !changes[len(changes)-1].Existed {
-			tx.notifyOf(ks, ClassNew, "new", key)
+			tx.notifyKeyspace(ks, ClassNew, "new", key)
 		}
 	}
 }
@@ -172,7 +170,7 @@ func (tx *Tx) putFound(ks mvcc.Keyspace, key []byte, a mvcc.Attr, value []byte) 
 // SetAttr changes the attributes of key, which must be live, and keeps its value.
 func (tx *Tx) SetAttr(key []byte, a mvcc.Attr) { tx.mv.SetAttr(tx.ks, key, a) }
 
-// Delete deletes key. It returns false if the key was not live or past its deadline.
+// Delete deletes key. It returns false if the key did not exist or had expired.
 func (tx *Tx) Delete(key []byte) bool {
 	if _, ok := tx.Lookup(key); !ok {
 		return false
@@ -180,14 +178,14 @@ func (tx *Tx) Delete(key []byte) bool {
 	return tx.mv.Delete(tx.ks, key)
 }
 
-// MakeRoom saves time if up to n keys will change. Few need no more room than a request has anyway.
-func (tx *Tx) MakeRoom(n int) {
+// ReserveKeys preallocates memory for changes to n keys. For a small n the request's usual capacity is enough.
+func (tx *Tx) ReserveKeys(n int) {
 	if n > longMin {
-		tx.mv.MakeRoom(n)
+		tx.mv.ReserveKeys(n)
 	}
 }
 
-// Mark returns the present state of the request.
+// Mark returns a savepoint at the current state of the request.
 func (tx *Tx) Mark() (m Mark) {
 	tx.MarkIn(&m)
 	return m
@@ -196,62 +194,61 @@ func (tx *Tx) Mark() (m Mark) {
 // MarkIn is Mark without a copy, for callers that make a mark for each command.
 func (tx *Tx) MarkIn(m *Mark) {
 	tx.mv.MarkIn(&m.mv)
-	if f := tx.space.fork; f != nil {
+	if f := tx.space.scratch; f != nil {
 		m.progress = f.Progress()
 	}
-	m.changes, m.undo, m.news, m.micros = len(tx.mv.Changes()), len(tx.undo), len(tx.space.news.list), tx.space.micros
+	m.changes, m.undo, m.messages, m.micros = len(tx.mv.Changes()), len(tx.undo), len(tx.space.messages.list), tx.space.lastScriptMicros
 }
 
 // Rollback undoes all changes since m, and drops their messages. The selected database stays selected.
 func (tx *Tx) Rollback(m Mark) {
 	changes := tx.mv.Changes()
-	for ; tx.tracked > m.changes; tx.tracked-- {
-		tx.space.untrack(&changes[tx.tracked-1])
+	for ; tx.trackedChanges > m.changes; tx.trackedChanges-- {
+		tx.space.untrack(&changes[tx.trackedChanges-1])
 	}
 	for i := len(tx.undo) - 1; i >= m.undo; i-- {
 		tx.undo[i]()
 		tx.undo[i] = nil
 	}
 	tx.undo = tx.undo[:m.undo]
-	tx.space.micros = m.micros
-	tx.space.news.takeBack(m.news)
-	if f := tx.space.fork; f != nil {
+	tx.space.lastScriptMicros = m.micros
+	tx.space.messages.rollback(m.messages)
+	if f := tx.space.scratch; f != nil {
 		f.Rollback(m.mv, m.progress)
 		return
 	}
 	tx.mv.Rollback(m.mv)
 	for i := range changes[m.changes:] {
-		tx.space.followFields(&changes[m.changes+i])
+		tx.space.refreshFieldDeadlines(&changes[m.changes+i])
 	}
 	tx.Select(tx.db)
 }
 
 // track updates the deadlines and attachments of Space for the changes made so far.
 func (tx *Tx) track() {
-	if tx.space.fork != nil {
+	if tx.space.scratch != nil {
 		return
 	}
 	changes := tx.mv.Changes()
-	for ; tx.tracked < len(changes); tx.tracked++ {
-		tx.space.track(&changes[tx.tracked])
-		tx.noteChange(&changes[tx.tracked])
+	for ; tx.trackedChanges < len(changes); tx.trackedChanges++ {
+		tx.space.track(&changes[tx.trackedChanges])
+		tx.recordWriteAccess(&changes[tx.trackedChanges])
 	}
 }
 
-// View returns a view that includes the request's changes so far. Its random numbers are not those of Rand, so a replica that skips a read
-// because nobody waits for the reply stays equal to the others.
+// View returns a view that includes the request's changes so far. Its random numbers are independent of Rand, so a replica that skips a read because no client waits for the reply stays equal to the others.
 func (tx *Tx) View() View {
 	tx.track()
-	return View{space: tx.space, mv: tx.mv.View(), now: tx.passed, estimate: tx.passed, db: tx.db, ks: tx.ks, mayLoad: true, Seed: tx.views.next(),
+	return View{space: tx.space, mv: tx.mv.View(), now: tx.expiryTime, estimate: tx.expiryTime, db: tx.db, ks: tx.ks, mayLoad: true, Seed: tx.viewSeeds.next(),
 		allowance: tx.mv.Allowance(), work: tx.work}
 }
 
 // Changes returns the changes made so far. They are valid until Commit or Abort.
 func (tx *Tx) Changes() []mvcc.Change { return tx.mv.Changes() }
 
-// Progress returns the number of changes so far. Unlike Changes, it is complete on a fork too.
+// Progress returns the number of changes so far. Unlike Changes, it is also complete on a scratch store.
 func (tx *Tx) Progress() int {
-	if f := tx.space.fork; f != nil {
+	if f := tx.space.scratch; f != nil {
 		return f.Progress()
 	}
 	return len(tx.mv.Changes())
@@ -259,8 +256,8 @@ func (tx *Tx) Progress() int {
 
 // Commit makes the request's changes one main revision and updates the deadlines. A request without changes takes no revision.
 func (tx *Tx) Commit() (main uint64, changed bool) {
-	tx.settle()
-	if tx.configured {
+	tx.finalizeChanges()
+	if tx.configChanged {
 		tx.batch.SetMeta(configRow, appendConfig(nil, tx.space.Config()))
 	}
 	return tx.mv.Commit()
@@ -269,21 +266,20 @@ func (tx *Tx) Commit() (main uint64, changed bool) {
 // Spill frees the memory of the changes so far, which cannot be undone afterwards: see
 // mvcc.Tx.Spill. notify gets these changes first.
 func (tx *Tx) Spill(notify func([]mvcc.Change)) {
-	tx.settle()
+	tx.finalizeChanges()
 	notify(tx.mv.Changes())
 	tx.mv.Spill()
-	tx.tracked, tx.undo = 0, tx.undo[:0]
+	tx.trackedChanges, tx.undo = 0, tx.undo[:0]
 }
 
-// SpillAsItGoes lifts all limits, and has Spill called about every thousand changes. It is for a
-// single command that only removes data, and returns its errors before its first change.
-func (tx *Tx) SpillAsItGoes(notify func([]mvcc.Change)) {
-	tx.allowance, tx.space.budget.limit = mvcc.Allow(unlimited), unlimited
-	tx.allowance.Checkpoints(func(int) { tx.Spill(notify) })
+// SpillPeriodically lifts all limits, and arranges for Spill to be called about every thousand changes. It is for a single command that only removes data, and that returns any error before its first change.
+func (tx *Tx) SpillPeriodically(notify func([]mvcc.Change)) {
+	tx.allowance, tx.space.budget.limit = mvcc.NewAllowance(unlimited), unlimited
+	tx.allowance.SetCheckpoint(func(int) { tx.Spill(notify) })
 }
 
-// settle makes the changes so far final for everything that Space has in addition to the store.
-func (tx *Tx) settle() {
+// finalizeChanges makes the changes so far final in the state that Space keeps in addition to the store.
+func (tx *Tx) finalizeChanges() {
 	tx.track()
 	changes, binds := tx.mv.Changes(), false
 	for i := range changes {
@@ -291,7 +287,7 @@ func (tx *Tx) settle() {
 		case c.Kind == mvcc.ChangeBind:
 			binds = true
 		case c.Kind == mvcc.ChangeDelete && c.Old.Type.HasElements():
-			tx.space.Dropped++
+			tx.space.DroppedCollections++
 		}
 	}
 	if binds {
@@ -305,8 +301,8 @@ func (tx *Tx) settle() {
 
 // Abort undoes everything.
 func (tx *Tx) Abort() {
-	tx.Rollback(Mark{news: tx.newsBefore, micros: tx.lastMicros})
-	tx.space.news.cut(tx.newsBefore)
+	tx.Rollback(Mark{messages: tx.messagesBefore, micros: tx.microsBefore})
+	tx.space.messages.truncate(tx.messagesBefore)
 	tx.mv.Abort()
 }
 

@@ -9,24 +9,21 @@ import (
 	"strings"
 )
 
-// Users are part of the state, so all nodes have the same. To this package a user is a line of text; package acl understands it. Each user
-// is an m row with the name "user:" and the user's name:
+// Users are part of the replicated state, so all nodes have the same ones. To this package a user is a line of text, which package acl interprets. Each user is a metadata row whose name is "user:" and the user's name:
 //
 //	format(1) line
 //
-// The row "users" has a serial number, which rises with each change: format(1) serial(varint). To change users, a node reads them, makes
-// the new lines, and proposes these with the serial that it has read. If the serial has changed since, the proposal has no effect, and the
-// node tries again. So applying the log does not need to understand rules.
+// The row "users" has a serial number, which increases with each change: format(1) serial(varint). To change users, a node reads them, builds the new lines, and proposes these with the serial that it has read. If the serial has changed since, the proposal has no effect, and the node retries. So applying the log does not require parsing ACL rules.
 const (
 	userRow     = "user:"
 	usersRow    = "users"
 	usersFormat = 1
 
 	usersBytesMax = 64 << 20 // of all names and lines together
-	userOverhead  = 200      // bytes that each user counts for in addition
+	userOverhead  = 200      // bytes that each user is charged in addition
 )
 
-// User is a stored user. Names that begin with a space belong to the server's own notes, and no user can have one.
+// User is a stored user. Names that begin with a space are the server's internal records, and no real user can have one.
 type User struct{ Name, Line string } // an empty line means that the user does not exist
 
 // users has the lines of all users, by name.

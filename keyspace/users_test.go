@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestChangeUsers: a change has an effect only if its proposer has seen the change before it. It can be undone as a whole, and is there
-// after a start.
+// TestChangeUsers: a change has an effect only if its proposer has seen the previous change. It can be rolled back as a whole, and survives a restart.
 func TestChangeUsers(t *testing.T) {
 	r := newRig(t, 1)
 	users := func(s *Space) string {

@@ -4,69 +4,64 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// View reads at one revision. It cannot write, and it never waits. If it cannot answer, it notes the reason in Need and treats the key as
-// absent. Then the caller discards the reply, provides what is needed and asks again. The store's read lock must be held while a View and its
-// results are in use.
+// View reads at one revision. It cannot write, and it never waits. If it cannot answer, it records the reason in Need and treats the key as absent. The caller then discards the reply, provides what is needed, and retries. The store's read lock must be held while a View and its results are in use.
 type View struct {
 	Seed uint64 // for random choices, such as RANDOMKEY; set by the creator of the View
 
-	// Pauses lets long reads release the store's read lock, so that they do not block the applier. Only a caller that holds that
-	// lock as a reader, and keeps no byte strings of the store across calls, may set it. Release must follow.
-	Pauses bool
+	// MayPause lets long reads release the store's read lock, so that they do not block the applier. Only a caller that holds that lock as a reader, and keeps no byte strings of the store across calls, may set it. The caller must call Release.
+	MayPause bool
 
-	// Quick makes a view that may read the disk note NeedLong too, for long walks over collections and strings.
+	// Quick makes the view set NeedLong for long scans of collections and strings, even if it may read the disk.
 	Quick bool
 
-	Discreet bool // reads do not count as uses of a key, except Touch
+	NoTouch bool // reads other than Touch do not count as accesses
 
-	space      *Space
-	mv         mvcc.View
-	now        int64    // applied log time
-	estimate   int64    // this node's estimate of log time, at least now
-	running    [2]int64 // now and estimate in a database that is not locked; zero if there was no lock when the view was made
-	db         uint32
-	ks         mvcc.Keyspace
-	past       bool // the view is at a revision, where only tombstones end a key
-	mayLoad    bool // may read the disk (in apply, or on a goroutine of the pool)
-	need       Need
-	pinned     bool  // of the present, and fixed at a revision across pauses
-	replicated bool  // the results may be stored: see Tx.ReplicatedView
-	misses     *news // collects events for absent keys; nil if there are no subscribers
-	lookups    Lookups
-	tally      *Lookups  // counts look-ups; nil means the field lookups
-	held       *holdings // of a view that pauses; nil until it needs them
-	kept       *KeptKeys // if not nil, the view has only these keys
-	loaded     loaded
-	work       meter
+	space         *Space
+	mv            mvcc.View
+	now           int64    // applied log time
+	estimate      int64    // this node's estimate of log time, at least now
+	unfrozenTimes [2]int64 // now and estimate in a database that is not locked; zero if there was no lock when the view was made
+	db            uint32
+	ks            mvcc.Keyspace
+	historical    bool // the view is at an old revision, where deadlines are ignored and only tombstones delete keys
+	mayLoad       bool // may read the disk (in apply, or on a goroutine of the pool)
+	need          Need
+	fixedRevision bool          // the view stays at one revision across pauses, but deadlines apply
+	replicated    bool          // the results may be stored: see Tx.ReplicatedView
+	misses        *messageQueue // collects events for absent keys; nil if there are no subscribers
+	lookups       Lookups
+	lookupCounter *Lookups    // counts lookups; nil means the field lookups
+	pins          *pinSet     // for a view that may pause; nil until it is needed
+	pinnedKeys    *PinnedKeys // if not nil, the view has only these keys
+	loaded        loadedValues
+	work          meter
 
-	allowance *mvcc.Allowance // of memory for the answer; nil means no limit
-	reader    bool            // the view belongs to a reader, so it may count sizes that differ between members
-	gapped    bool            // a value with gaps was loaded. The first one is not counted, so that GETBIT can read any bitmap
+	allowance    *mvcc.Allowance // limits the memory of the reply; nil means no limit
+	nodeLocal    bool            // the view belongs to a read on one node, so it may charge costs that differ between members
+	loadedSparse bool            // a value with gaps was loaded; the first is not charged, so that GETBIT can read any bitmap
 }
 
-// Within limits the memory of the answer. Beyond it, calls panic with mvcc.ErrAllowance.
-func (v *View) Within(a *mvcc.Allowance) { v.allowance, v.reader = a, true }
+// SetAllowance limits the memory of the reply. Calls that exceed it panic with mvcc.ErrAllowance.
+func (v *View) SetAllowance(a *mvcc.Allowance) { v.allowance, v.nodeLocal = a, true }
 
-// Need is what a View lacks to answer.
+// Need says what a View lacks in order to answer.
 type Need uint8
 
 const (
-	// NeedTick: a key is due by this node's estimate, but not by applied log time. Propose a tick and ask again, so that all nodes agree about
-	// which keys have expired.
+	// NeedTick means that a key has expired by this node's estimate, but not by applied log time. Propose a tick and retry, so that all nodes agree about which keys have expired.
 	NeedTick Need = 1 << iota
-	// NeedDisk: a value is on disk only. Ask again where reading the disk is allowed.
+	// NeedDisk means that a value is cold. Retry where reading the disk is allowed.
 	NeedDisk
-	// NeedLong: the answer takes a walk over many keys or long strings. Ask again outside the event loop.
+	// NeedLong means that the read has to scan many keys or long strings. Retry outside the event loop.
 	NeedLong
 )
 
-// View returns the present state of database db. now is applied log time and estimate is this node's own, both in milliseconds. mayLoad allows
-// reads of the disk.
+// View returns the current state of database db. now is applied log time and estimate is this node's estimate of it, both in milliseconds. mayLoad allows disk reads.
 func (s *Space) View(db uint32, now, estimate int64, mayLoad bool) (v View) {
 	mv := s.Store.View()
 	v = View{space: s, mv: mv, now: now, estimate: max(now, estimate), db: db, ks: mv.Keyspace(db), mayLoad: mayLoad}
 	if len(s.locks) > 0 {
-		v.running = [2]int64{v.now, v.estimate}
+		v.unfrozenTimes = [2]int64{v.now, v.estimate}
 		v.Select(db)
 	}
 	return v
@@ -79,24 +74,23 @@ func (s *Space) At(db uint32, rev uint64) (View, error) {
 	if err != nil {
 		return View{}, err
 	}
-	return View{space: s, mv: mv, db: db, ks: mv.Keyspace(db), past: true, mayLoad: true}, nil
+	return View{space: s, mv: mv, db: db, ks: mv.Keyspace(db), historical: true, mayLoad: true}, nil
 }
 
-// Pinned returns database db as of the end of a main revision. now is the log time when that revision was the newest, and decides which
-// deadlines had passed. If the revision is compacted, Pinned uses the oldest one there is. The error is mvcc's ErrFuture.
-func (s *Space) Pinned(db uint32, rev uint64, now int64) (View, error) {
+// FixedView returns database db as of the end of a main revision. now is the log time when that revision was the newest, and decides which deadlines had passed. If the revision is compacted, FixedView uses the oldest retained one. The error is mvcc.ErrFuture.
+func (s *Space) FixedView(db uint32, rev uint64, now int64) (View, error) {
 	v, err := s.At(db, max(rev, s.Store.Compacted()))
-	v.past, v.pinned, v.now, v.estimate = false, true, now, now
+	v.historical, v.fixedRevision, v.now, v.estimate = false, true, now, now
 	return v, err
 }
 
-// CountFrom gives a view of the past the time from which TTL counts: this node's estimate of log time. It does not affect which keys exist.
-func (v *View) CountFrom(estimate int64) { v.estimate = estimate }
+// SetTTLBase gives a historical view the time from which TTL counts: this node's estimate of log time. It does not affect which keys exist.
+func (v *View) SetTTLBase(estimate int64) { v.estimate = estimate }
 
-// Need returns what the calls so far lacked. If it is 0, their answers are right.
+// Need returns what the calls so far have lacked. If it is 0, their results are correct.
 func (v *View) Need() Need { return v.need }
 
-// Now returns the log time of the view in milliseconds; for a view of the past, 0.
+// Now returns the log time of the view in milliseconds, or 0 for a historical view.
 func (v *View) Now() int64 { return v.now }
 
 // Clock returns the time from which idle times count: this node's estimate of log time, in milliseconds.
@@ -108,25 +102,25 @@ func (v *View) Revision() uint64 { return v.mv.Revision() }
 // Database returns the number of the view's database.
 func (v *View) Database() uint32 { return v.db }
 
-// Lookup finds a live key. A key past its deadline is absent.
+// Lookup finds a live key. An expired key is absent.
 func (v *View) Lookup(key []byte) (mvcc.Item, bool) { return v.lookup(v.ks, key) }
 
-// Find is Lookup for questions about a key. If the key does not exist, no event is raised.
+// Find is like Lookup, but raises no event if the key does not exist.
 func (v *View) Find(key []byte) (mvcc.Item, bool) {
-	if v.kept != nil {
-		return v.lookupKept(key)
+	if v.pinnedKeys != nil {
+		return v.lookupPinned(key)
 	}
 	it, ok := v.mv.Lookup(v.ks, key)
-	if !v.found(&it, ok) {
+	if !v.countLookup(&it, ok) {
 		return mvcc.Item{}, false
 	}
 	return it, true
 }
 
-// Glance is Find for look-ups that Redis does not count.
-func (v *View) Glance(key []byte) (mvcc.Item, bool) {
-	if v.kept != nil {
-		k, ok := v.kept.keys[string(key)]
+// FindUncounted is Find for lookups that Redis does not count as a hit or a miss.
+func (v *View) FindUncounted(key []byte) (mvcc.Item, bool) {
+	if v.pinnedKeys != nil {
+		k, ok := v.pinnedKeys.keys[string(key)]
 		return k.item, ok
 	}
 	it, ok := v.mv.Lookup(v.ks, key)
@@ -136,11 +130,11 @@ func (v *View) Glance(key []byte) (mvcc.Item, bool) {
 	return it, true
 }
 
-// found counts a look-up, and reports whether the key lives.
-func (v *View) found(it *mvcc.Item, ok bool) bool {
+// countLookup counts a hit or a miss, and reports whether the key is live.
+func (v *View) countLookup(it *mvcc.Item, ok bool) bool {
 	ok = ok && v.live(it)
-	if v.tally != nil {
-		v.tally.add(ok)
+	if v.lookupCounter != nil {
+		v.lookupCounter.add(ok)
 	} else {
 		v.lookups.add(ok)
 	}
@@ -148,44 +142,43 @@ func (v *View) found(it *mvcc.Item, ok bool) bool {
 }
 
 func (v *View) lookup(ks mvcc.Keyspace, key []byte) (mvcc.Item, bool) {
-	if v.kept != nil {
-		return v.lookupKept(key)
+	if v.pinnedKeys != nil {
+		return v.lookupPinned(key)
 	}
 	it, ok := v.mv.Lookup(ks, key)
-	if v.found(&it, ok) {
+	if v.countLookup(&it, ok) {
 		return it, true
 	}
 	if v.misses != nil && ks == v.ks {
-		v.misses.event(v.space.classes, v.db, missEvent, key)
+		v.misses.addEvent(v.space.notifyClasses, v.db, missEvent, key)
 	}
 	return mvcc.Item{}, false
 }
 
-// live reports whether the item is within its deadline. It notes NeedTick if only a tick can decide that.
+// live reports whether the item is visible: it has not expired and does not belong to another shard. It sets NeedTick if only a tick can decide that.
 func (v *View) live(it *mvcc.Item) bool {
 	if v.space.foreign != nil && v.space.Foreign(it.Key) {
 		return false
 	}
-	if v.past {
+	if v.historical {
 		return true
 	}
-	if it.Type == mvcc.Hash && !v.before(v.mv.LastDeadline(*it)) {
+	if it.Type == mvcc.Hash && !v.notExpired(v.mv.LastDeadline(*it)) {
 		return false
 	}
-	return v.within(it.Attr)
+	return v.withinDeadline(it.Attr)
 }
 
-// within reports whether a key with these attributes is within its own deadline. A key on a shared lease exists until the lease is revoked,
-// even past the deadline: see Tx.RevokeDue. A pinned view shows the keys that existed when it was pinned.
-func (v *View) within(a mvcc.Attr) bool {
+// withinDeadline reports whether a key with these attributes has not expired. A key on a shared lease exists until the lease is revoked, even after the deadline: see Tx.RevokeDue. A view with a fixed revision shows the keys that existed at that revision.
+func (v *View) withinDeadline(a mvcc.Attr) bool {
 	if a.Lease != 0 {
-		return v.pinned || v.space.Leases.Lookup(a.Lease) != nil
+		return v.fixedRevision || v.space.Leases.Lookup(a.Lease) != nil
 	}
-	return v.before(a.Deadline)
+	return v.notExpired(a.Deadline)
 }
 
-// before reports whether a deadline has not passed; 0 means never. It notes NeedTick if only a tick can decide that.
-func (v *View) before(d int64) bool {
+// notExpired reports whether a deadline has not passed; 0 means never. It sets NeedTick if only a tick can decide that.
+func (v *View) notExpired(d int64) bool {
 	switch {
 	case d == 0 || d > v.estimate:
 		return true
@@ -196,18 +189,18 @@ func (v *View) before(d int64) bool {
 	return false
 }
 
-// Value returns the item's value, which counts as a use of the key. If a cold value may not be read, the view notes NeedDisk and returns nil.
+// Value returns the item's value, and counts as an access to the key. If a cold value may not be read, the view sets NeedDisk and returns nil.
 func (v *View) Value(it mvcc.Item) []byte {
-	v.noteUse(it)
+	v.recordAccess(it)
 	return v.Peek(it)
 }
 
-// Peek is Value without counting a use of the key.
+// Peek is like Value, but does not count as an access to the key.
 func (v *View) Peek(it mvcc.Item) []byte {
 	if !it.Cold {
 		return it.Value
 	}
-	if v.kept != nil {
+	if v.pinnedKeys != nil {
 		return v.text(it).Bytes()
 	}
 	if !v.mayLoad {
@@ -217,11 +210,11 @@ func (v *View) Peek(it mvcc.Item) []byte {
 	if b, ok := v.loaded.find(&it); ok {
 		return b
 	}
-	if v.reader && (!it.MayHaveGaps() || v.gapped) {
-		v.allowance.Take(it.Len)
+	if v.nodeLocal && (!it.MayHaveGaps() || v.loadedSparse) {
+		v.allowance.Charge(it.Len)
 	}
-	v.gapped = v.gapped || it.MayHaveGaps()
-	v.loads(it.Len)
+	v.loadedSparse = v.loadedSparse || it.MayHaveGaps()
+	v.chargeDiskRead(it.Len)
 	b, err := v.mv.Load(it)
 	if err != nil {
 		panic(&DiskError{err})
@@ -230,7 +223,7 @@ func (v *View) Peek(it mvcc.Item) []byte {
 	return b
 }
 
-// Loaded returns the values that the view has read from disk, for sm.Machine.Warm.
+// Loaded returns the values that the view has read from disk, for sm.Machine.MakeResident.
 func (v *View) Loaded() []mvcc.Loaded { return v.loaded }
 
 // Reuse lets the view find values that were read from disk before. Loaded returns them too.
@@ -239,10 +232,10 @@ func (v *View) Reuse(values []mvcc.Loaded) { v.loaded = values }
 // loadedMax is how many values one read may bring back into memory.
 const loadedMax = 64
 
-type loaded []mvcc.Loaded
+type loadedValues []mvcc.Loaded
 
 // find returns a value that was read before, since a script may ask for the same value many times.
-func (l loaded) find(it *mvcc.Item) (value []byte, ok bool) {
+func (l loadedValues) find(it *mvcc.Item) (value []byte, ok bool) {
 	for i := range l {
 		if it.Ref != 0 && l[i].Ref == it.Ref && l[i].Mod == it.Mod {
 			return l[i].Value, true
@@ -251,23 +244,23 @@ func (l loaded) find(it *mvcc.Item) (value []byte, ok bool) {
 	return nil, false
 }
 
-// gappedBytesMax is how long the kept values may be together before one with gaps is left out. The collector counts gaps as memory in use.
-const gappedBytesMax = StringBytesMax + 64<<20
+// sparseLoadedBytesMax is the total size of loaded values above which a value with gaps is not cached. The garbage collector counts gaps as memory in use.
+const sparseLoadedBytesMax = StringBytesMax + 64<<20
 
-func (l *loaded) add(it *mvcc.Item, value []byte) {
-	if it.Ref != 0 && len(*l) < loadedMax && (!it.MayHaveGaps() || l.bytes()+int64(len(value)) <= gappedBytesMax) {
+func (l *loadedValues) add(it *mvcc.Item, value []byte) {
+	if it.Ref != 0 && len(*l) < loadedMax && (!it.MayHaveGaps() || l.bytes()+int64(len(value)) <= sparseLoadedBytesMax) {
 		*l = append(*l, mvcc.Loaded{Ref: it.Ref, Mod: it.Mod, Value: value})
 	}
 }
 
-func (l loaded) bytes() (n int64) {
+func (l loadedValues) bytes() (n int64) {
 	for i := range l {
 		n += int64(len(l[i].Value))
 	}
 	return n
 }
 
-// TTL returns the remaining life of a key in milliseconds, or -1 if it has no deadline.
+// TTL returns the remaining time to live of a key in milliseconds, or -1 if it has no deadline.
 func (v *View) TTL(it mvcc.Item) int64 {
 	d := v.space.deadline(it.Attr)
 	if d == 0 {
@@ -276,7 +269,7 @@ func (v *View) TTL(it mvcc.Item) int64 {
 	return max(d-v.estimate, 0)
 }
 
-// ExpireTime returns when the item ends, in milliseconds of log time, or -1 if it has no deadline.
+// ExpireTime returns when the item expires, in milliseconds of log time, or -1 if it has no deadline.
 func (v *View) ExpireTime(it mvcc.Item) int64 {
 	if d := v.space.deadline(it.Attr); d != 0 {
 		return d
@@ -284,5 +277,5 @@ func (v *View) ExpireTime(it mvcc.Item) int64 {
 	return -1
 }
 
-// Deadline returns when the item ends, in milliseconds of log time: by its own deadline or that of its lease. 0 means never.
+// Deadline returns when the item expires, in milliseconds of log time: by its own deadline or that of its lease. 0 means never.
 func (v *View) Deadline(it mvcc.Item) int64 { return v.space.deadline(it.Attr) }

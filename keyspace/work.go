@@ -6,20 +6,18 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// A script is stopped after a number of steps. One step is about 5 ns. Its commands count for what they walk over, read and change, even if
-// that is not in the reply. The count depends on the data only, and not on where it is or what was read before. So it is the same on every
-// replica.
+// A script is stopped after a number of steps. One step is about 5 ns. Its commands are charged for what they visit, read and change, even if that is not in the reply. The count depends only on the data, and not on whether it is in memory or what was read before. So it is the same on every replica.
 const (
-	stepsOfWalk   = 10  // for each element or key that is passed
-	stepsOfLookup = 40  // for each look-up by name
-	stepsOfSort   = 100 // for each member of a result that is sorted
-	stepsOfReply  = 20  // for each element of a reply
-	stepsOfChange = 100
-	bytesOfStep   = 16
+	stepsPerVisit      = 10  // for each element or key that is visited
+	stepsPerLookup     = 40  // for each lookup by name
+	stepsPerSortedItem = 100 // for each member of a result that is sorted
+	stepsPerReplyItem  = 20  // for each element of a reply
+	stepsPerChange     = 100
+	bytesPerStep       = 16
 )
 
-// bytesCopiedOfStep is for bytes that are copied to new memory. So the default budget ends at a quarter of a member's memory.
-const bytesCopiedOfStep = 2
+// bytesCopiedPerStep is for bytes that are copied to new memory. With this rate, the default budget is used up by copying a quarter of a member's memory.
+const bytesCopiedPerStep = 2
 
 // Work is a number of steps.
 type Work int
@@ -30,140 +28,139 @@ type meter struct {
 	budget *Budget // may be nil
 }
 
-func (m meter) count(steps int) {
+func (m meter) charge(steps int) {
 	if m.steps != nil {
 		*m.steps += Work(steps)
 	}
 	m.budget.spend(int64(steps))
 }
 
-// walk counts n elements or keys that are passed. Scripts before SemanticsOfWork paid half of that.
-func (m meter) walk(n int) {
+// chargeWalk charges for visiting n elements or keys. Scripts before SemanticsOfWork paid half as much.
+func (m meter) chargeWalk(n int) {
 	if m.budget != nil {
 		n *= 2
 	}
-	m.count(n * stepsOfWalk)
+	m.charge(n * stepsPerVisit)
 }
 
-func (m meter) lookUp(n int)   { m.count(n * stepsOfLookup) }
-func (m meter) read(bytes int) { m.count(bytes / bytesOfStep) }
+func (m meter) chargeLookups(n int)  { m.charge(n * stepsPerLookup) }
+func (m meter) chargeRead(bytes int) { m.charge(bytes / bytesPerStep) }
 
-// more counts steps only for a request that has a budget. Writes have none before SemanticsOfWork, so older scripts end where they did.
-func (m meter) more(steps int) {
+// chargeBudgeted charges steps only if the request has a budget. Writes have none before SemanticsOfWork, so older scripts stop at the same point as they did then.
+func (m meter) chargeBudgeted(steps int) {
 	if m.budget != nil && steps > 0 {
-		m.count(steps)
+		m.charge(steps)
 	}
 }
 
-// inScript is more for the limit of a script alone. The request's budget does not pay.
-func (m meter) inScript(steps int) {
+// chargeScriptOnly is like chargeBudgeted, but counts only toward a script's limit and not toward the request's budget.
+func (m meter) chargeScriptOnly(steps int) {
 	if m.budget != nil && m.steps != nil {
 		*m.steps += Work(steps)
 	}
 }
 
-// name counts the bytes of a name that is hashed or compared.
-func (m meter) name(b []byte) { m.more(len(b) / bytesOfStep) }
+// chargeName charges for the bytes of a name that is hashed or compared.
+func (m meter) chargeName(b []byte) { m.chargeBudgeted(len(b) / bytesPerStep) }
 
 // Work returns how many steps the request has taken so far. Changes that were undone do not count any more.
-func (tx *Tx) Work() Work { return tx.steps + Work(len(tx.mv.Changes())*stepsOfChange) }
+func (tx *Tx) Work() Work { return tx.steps + Work(len(tx.mv.Changes())*stepsPerChange) }
 
 // CountWork makes the view add the steps of its reads to w. Nil stops counting. A view of a request begins with the request's counter.
 func (v *View) CountWork(w *Work) { v.work.steps = w }
 
-// Walked counts n elements or keys that were passed.
-func (v *View) Walked(n int) { v.work.walk(n) }
+// ChargeWalk charges for visiting n elements or keys.
+func (v *View) ChargeWalk(n int) { v.work.chargeWalk(n) }
 
-// Replies counts n elements of a reply whose length was not known beforehand. Scripts count their replies themselves.
-func (v *View) Replies(n int) { v.work.budget.spend(int64(n) * stepsOfReply) }
+// ChargeReplies charges for n elements of a reply whose length was not known beforehand. Scripts count their replies themselves.
+func (v *View) ChargeReplies(n int) { v.work.budget.spend(int64(n) * stepsPerReplyItem) }
 
-// Seeks counts the search for the place where a scan or a range begins.
-func (v *View) Seeks() { v.work.more(2 * stepsOfSort) }
+// ChargeSeek charges for finding the position where a scan or a range starts.
+func (v *View) ChargeSeek() { v.work.chargeBudgeted(2 * stepsPerSortedItem) }
 
-// Read counts the bytes of a string that were read.
-func (v *View) Read(bytes int) { v.work.read(bytes) }
+// ChargeRead charges for reading that many bytes of a string.
+func (v *View) ChargeRead(bytes int) { v.work.chargeRead(bytes) }
 
-// Copies counts bytes that a command is about to copy, for its reply or its result.
-func (tx *Tx) Copies(bytes int) {
-	if tx.work.more(bytes / bytesCopiedOfStep); tx.space.fork != nil {
-		tx.allowance.Allocates(bytes)
+// ChargeCopy charges for bytes that a command is about to copy, for its reply or its result.
+func (tx *Tx) ChargeCopy(bytes int) {
+	if tx.work.chargeBudgeted(bytes / bytesCopiedPerStep); tx.space.scratch != nil {
+		tx.allowance.NoteAllocation(bytes)
 	}
 }
 
-// stepsOfTry is for each byte of a pattern that is tried.
-const stepsOfTry = 2
+// stepsPerPatternByte is for each byte of a pattern that is tried.
+const stepsPerPatternByte = 2
 
 // Matches reports whether a name matches a pattern. That may take the product of their lengths, so its steps are counted.
 func (v *View) Matches(pattern, name []byte) bool {
-	return glob.MatchCounted(pattern, name, func(tried int) { v.work.more(tried * stepsOfTry) })
+	return glob.MatchCounted(pattern, name, func(tried int) { v.work.chargeBudgeted(tried * stepsPerPatternByte) })
 }
 
-// stepsOfSource is for each key of a combination, which is opened, ordered by its size and compared with the others.
-const stepsOfSource = 150
+// stepsPerSource is for each key of a combination, which is opened, ordered by its size and compared with the others.
+const stepsPerSource = 150
 
-// Combines counts the n keys of a combination.
-func (v *View) Combines(n int) { v.work.more(n * stepsOfSource) }
+// ChargeSources charges for the n source keys of a set or sorted set operation.
+func (v *View) ChargeSources(n int) { v.work.chargeBudgeted(n * stepsPerSource) }
 
-// Combines is View.Combines.
-func (tx *Tx) Combines(n int) { tx.work.more(n * stepsOfSource) }
+// ChargeSources is View.ChargeSources.
+func (tx *Tx) ChargeSources(n int) { tx.work.chargeBudgeted(n * stepsPerSource) }
 
-// Computes counts n elements for which a place or a distance is computed.
-func (v *View) Computes(n int) { v.work.more(n * stepsOfSort) }
+// ChargeGeoEstimates charges for n elements whose coordinates or distances are computed.
+func (v *View) ChargeGeoEstimates(n int) { v.work.chargeBudgeted(n * stepsPerSortedItem) }
 
-// Measures counts n places whose exact distances were computed. One search may find any number, so half of the steps count for the budget
-// only if a later command searches too.
-func (v *View) Measures(n int) {
-	const steps = 3 * stepsOfSort
+// ChargeGeoDistances charges for n exact distances. One search may find any number of members, so half of the steps are deferred: they count toward the budget only if a later command searches too.
+func (v *View) ChargeGeoDistances(n int) {
+	const steps = 3 * stepsPerSortedItem
 	if m := v.work; m.budget != nil && n > 0 {
-		m.count(n * steps)
-		m.budget.owe(n * steps)
-		m.inScript(n * steps)
+		m.charge(n * steps)
+		m.budget.deferSteps(n * steps)
+		m.chargeScriptOnly(n * steps)
 	}
 }
 
-// ListsPending counts n pending entries in a reply. One command may list any number, so they count only if a later one lists some too.
-func (v *View) ListsPending(n int64) {
+// ChargePending charges for n pending entries in a reply. One command may list any number, so the steps are deferred: they count only if a later command lists some too.
+func (v *View) ChargePending(n int64) {
 	if n > 0 {
-		v.work.budget.owe(int(n) * stepsOfReply)
+		v.work.budget.deferSteps(int(n) * stepsPerReplyItem)
 	}
 }
 
-// loads counts a value that is read from disk. That differs between members, so it counts for readers only.
-func (v *View) loads(bytes int) {
-	if v.reader {
-		v.work.budget.spend(int64(stepsOfRecord + bytes/bytesOfStep))
+// chargeDiskRead charges for a value that is read from disk. That differs between members, so only node-local reads are charged.
+func (v *View) chargeDiskRead(bytes int) {
+	if v.nodeLocal {
+		v.work.budget.spend(int64(stepsPerDiskRecord + bytes/bytesPerStep))
 	}
 }
 
-// Steps for a number with a fraction that is read or written exactly.
+// Steps for parsing or formatting a floating-point number exactly.
 const (
-	stepsOfNumber = 600
-	stepsOfDigit  = 20
+	stepsPerFloat = 600
+	stepsPerDigit = 20
 
-	digitsOfHundreds = 50 // an exponent of some hundreds takes as long as so many digits
+	largeExponentDigits = 50 // an exponent in the hundreds takes as long as this many digits
 )
 
-// Numbers counts texts that may be such numbers. One with a long exponent stands for thousands of digits.
-func (tx *Tx) Numbers(texts ...[]byte) {
+// ChargeFloats charges for texts that may be floating-point numbers. One with a long exponent stands for thousands of digits.
+func (tx *Tx) ChargeFloats(texts ...[]byte) {
 	for _, b := range texts {
 		digits := min(len(b), floatBytesMax)
 		if e := bytes.IndexAny(b[:digits], "eEpP"); e > 0 && b[0] <= '9' && len(b)-e > len("e-99") {
 			digits = floatBytesMax
 		} else if e > 0 && len(b)-e == len("e308") && b[e+1] >= '0' {
-			digits += digitsOfHundreds
+			digits += largeExponentDigits
 		}
-		tx.work.more(stepsOfNumber + digits*stepsOfDigit)
+		tx.work.chargeBudgeted(stepsPerFloat + digits*stepsPerDigit)
 	}
 }
 
 // A command that a script calls may look up each of its arguments. The cost of the call itself pays for the first few.
 const (
-	argumentsFree   = 8
-	stepsOfArgument = 60
+	freeArguments    = 8
+	stepsPerArgument = 60
 )
 
-// Arguments counts the n arguments of a command that a script calls.
-func (tx *Tx) Arguments(n int) { tx.work.more((n - argumentsFree) * stepsOfArgument) }
+// ChargeArguments charges for the n arguments of a command that a script calls.
+func (tx *Tx) ChargeArguments(n int) { tx.work.chargeBudgeted((n - freeArguments) * stepsPerArgument) }
 
-// Arguments is Tx.Arguments.
-func (v *View) Arguments(n int) { v.work.more((n - argumentsFree) * stepsOfArgument) }
+// ChargeArguments is Tx.ChargeArguments.
+func (v *View) ChargeArguments(n int) { v.work.chargeBudgeted((n - freeArguments) * stepsPerArgument) }

@@ -19,7 +19,7 @@ import (
 // ErrScore means that the score is not a number, because infinities of both signs were added.
 var ErrScore = errors.New("keyspace: score is not a number")
 
-// ZSet is the sorted set at a key, for changes.
+// ZSet is a handle for changing the sorted set at a key.
 type ZSet struct{ elements }
 
 // ZSet returns the sorted set at key, which may be absent; ErrWrongType if it is another type.
@@ -41,33 +41,33 @@ func compareScored(a, b Scored) int {
 	return bytes.Compare(a.Name, b.Name)
 }
 
-// Adding says what Add does with members that exist, or do not.
-type Adding struct {
-	New, Existing bool // only members that do not exist yet; only those that do
-	Greater, Less bool // of existing members, only if the score gets greater; or less
-	Increment     bool // add the score to the present one
+// AddOptions say how Add treats new and existing members.
+type AddOptions struct {
+	OnlyNew, OnlyExisting bool // only members that do not exist yet; only those that do
+	Greater, Less         bool // update an existing member only if its score increases; only if it decreases
+	Increment             bool // add the score to the current one
 }
 
-// Added is the result of Add.
-type Added uint8
+// AddResult is the result of Add.
+type AddResult uint8
 
 const (
-	Refused Added = iota + 1 // a condition did not hold
-	Kept                     // the member had this score
-	Updated                  // the member has a new score
-	Joined                   // the member is new
+	Refused   AddResult = iota + 1 // a condition did not hold
+	Unchanged                      // the member already had this score
+	Updated                        // the member has a new score
+	Inserted                       // the member is new
 )
 
 // Add gives a member a score, and returns the score given. The error is ErrScore.
-func (z *ZSet) Add(m Scored, o Adding) (did Added, score float64, err error) {
+func (z *ZSet) Add(m Scored, o AddOptions) (result AddResult, score float64, err error) {
 	old := z.lookup(m.Name)
-	had := old != nil
+	existed := old != nil
 	switch {
-	case had && o.New || !had && o.Existing:
+	case existed && o.OnlyNew || !existed && o.OnlyExisting:
 		return Refused, 0, nil
-	case !had:
+	case !existed:
 		z.put(m)
-		return Joined, m.Score, nil
+		return Inserted, m.Score, nil
 	}
 	was := mvcc.Score(old.Value)
 	if o.Increment {
@@ -79,7 +79,7 @@ func (z *ZSet) Add(m Scored, o Adding) (did Added, score float64, err error) {
 	case o.Greater && m.Score <= was || o.Less && m.Score >= was:
 		return Refused, 0, nil
 	case m.Score == was:
-		return Kept, m.Score, nil
+		return Unchanged, m.Score, nil
 	}
 	z.elements.put(scoredElement(m, new([8]byte)))
 	return Updated, m.Score, nil
@@ -89,15 +89,15 @@ func (z *ZSet) Add(m Scored, o Adding) (did Added, score float64, err error) {
 func (z *ZSet) put(m Scored) {
 	limits := &z.tx.space.limits
 	if int64(z.Len()) >= limits.zsetEntries || int64(len(m.Name)) > limits.zsetValue {
-		z.large()
+		z.markLarge()
 	}
 	z.elements.put(scoredElement(m, new([8]byte)))
 }
 
-// scoredElement returns the element of a member. Its value is stored in room.
-func scoredElement(m Scored, room *[8]byte) mvcc.Element {
-	*room = mvcc.ScoreBytes(withoutSignOfZero(m.Score))
-	return mvcc.Element{Name: m.Name, Value: room[:]}
+// scoredElement returns the element of a member. Its value is stored in buf.
+func scoredElement(m Scored, buf *[8]byte) mvcc.Element {
+	*buf = mvcc.ScoreBytes(withoutSignOfZero(m.Score))
+	return mvcc.Element{Name: m.Name, Value: buf[:]}
 }
 
 func withoutSignOfZero(score float64) float64 {
@@ -116,15 +116,15 @@ func (z *ZSet) RemoveRanks(from, to int) int {
 		return 0
 	}
 	if from == 0 && to == z.Len() {
-		z.end()
+		z.deleteKey()
 		return to
 	}
-	if z.tx.mv.Many(to-from) && z.tx.mv.RemoveRanks(&z.it, from, to) {
+	if z.tx.mv.IsBulkChange(to-from) && z.tx.mv.RemoveRanks(&z.it, from, to) {
 		return to - from
 	}
 	z.Reserve(to - from)
 	for range to - from {
-		m, _ := z.now().Scores.At(from)
+		m, _ := z.collection().Scores.At(from)
 		z.remove(m)
 	}
 	return to - from
@@ -137,7 +137,7 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 	if n == 0 {
 		return nil
 	}
-	if z.tx.expectPops(n); n < z.Len() && (!highest || n == 1) && !z.tx.mv.Many(n) { // several of the highest are removed in ascending order
+	if z.tx.expectPops(n); n < z.Len() && (!highest || n == 1) && !z.tx.mv.IsBulkChange(n) { // several of the highest are removed in ascending order
 		z.Reserve(n)
 		list := make([]Scored, n)
 		for i := range list {
@@ -152,7 +152,7 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 	}
 	list := make([]Scored, 0, n)
 	names := arenaFor(n)
-	z.now().Scores.Ascend(from, func(e *mvcc.Element) bool {
+	z.collection().Scores.Ascend(from, func(e *mvcc.Element) bool {
 		list = append(list, Scored{names.copy(e.Name), mvcc.MajorScore(e.Major)})
 		return len(list) < n
 	})
@@ -163,8 +163,8 @@ func (z *ZSet) Pop(n int, highest bool) []Scored {
 	return list
 }
 
-// Collection returns the present members. The key must exist, and the result is valid until the next change.
-func (z *ZSet) Collection() mvcc.Collection { return z.now() }
+// Collection returns the current members. The key must exist, and the result is valid until the next change.
+func (z *ZSet) Collection() mvcc.Collection { return z.collection() }
 
 // StoreZSet replaces the value of key by a sorted set of those members, and raises the event. Without members, it deletes the key. The names
 // must be different. It copies them first, since they may alias the old value, and may reorder the list. It returns the number of members.
@@ -176,36 +176,36 @@ func (tx *Tx) StoreZSet(key []byte, members []Scored, event string) int {
 		return 0
 	}
 	limits := &tx.space.limits
-	names, many := arenaFor(len(members)), tx.mv.Many(len(members))
+	names, many := arenaFor(len(members)), tx.mv.IsBulkChange(len(members))
 	compact := int64(len(members)) <= limits.zsetEntries
 	for i := range members {
-		if !many { // a fork frees no value that is replaced
+		if !many { // no copy is needed on a scratch store, which never frees a replaced value
 			members[i].Name = names.copy(members[i].Name)
 		}
 		compact = compact && int64(len(members[i].Name)) <= limits.zsetValue
 	}
 	tx.beginStore(len(members))
 	e := tx.newElements(key, mvcc.ZSet)
-	e.make(hintFor(compact))
+	e.create(hintFor(compact))
 	if many {
 		e.fillScores(members)
 	} else {
-		room := new([8]byte)
+		buf := new([8]byte)
 		for _, m := range members {
-			e.put(scoredElement(m, room))
+			e.put(scoredElement(m, buf))
 		}
 	}
 	tx.Notify(ClassZSet, event, key)
 	return e.Len()
 }
 
-// fillScores is put for all members of a large sorted set on a fork.
+// fillScores is put for all members of a large sorted set on a scratch store.
 func (e *elements) fillScores(members []Scored) {
 	slices.SortFunc(members, compareScored)
 	e.tx.mv.FillScores(&e.it, func(yield func(*mvcc.Element) bool) {
 		var el mvcc.Element
 		for _, m := range members {
-			e.tx.work.budget.owe(stepsOfStored)
+			e.tx.work.budget.deferSteps(stepsPerStoredElement)
 			e.tx.countElement(len(m.Name) + len(mvcc.ScoreBytes(0)))
 			if el.Major, el.Name = mvcc.ScoreMajor(withoutSignOfZero(m.Score)), m.Name; !yield(&el) {
 				return
@@ -217,8 +217,8 @@ func (e *elements) fillScores(members []Scored) {
 // arenaFor returns an arena for n names of usual length. For a few names it takes little memory.
 func arenaFor(n int) arena { return arena{make([]byte, 0, min(32*n, arenaBlock))} }
 
-// Compact reports whether Redis would store the collection at key in its compact form. A scan returns such a collection as a whole.
-func (v *View) Compact(key []byte) bool {
-	it, ok := v.Glance(key)
+// IsCompactEncoded reports whether Redis would store the collection at key in its compact form. A scan returns such a collection as a whole.
+func (v *View) IsCompactEncoded(key []byte) bool {
+	it, ok := v.FindUncounted(key)
 	return ok && it.Hint == HintCompact
 }

@@ -22,7 +22,7 @@ type ZSource struct {
 
 // ZSource returns the source at key, with weight 1; ErrWrongType if it is neither a sorted set nor a set. It is valid as long as the view.
 func (v *View) ZSource(key []byte) (ZSource, error) {
-	v.Combines(1)
+	v.ChargeSources(1)
 	it, ok := v.Lookup(key)
 	if !ok {
 		return ZSource{Weight: 1, v: v}, nil
@@ -30,8 +30,8 @@ func (v *View) ZSource(key []byte) (ZSource, error) {
 	if it.Type != mvcc.ZSet && it.Type != mvcc.Set {
 		return ZSource{}, ErrWrongType
 	}
-	v.noteUse(it)
-	return ZSource{Weight: 1, c: v.open(it), live: true, set: it.Type == mvcc.Set, v: v}, nil
+	v.recordAccess(it)
+	return ZSource{Weight: 1, c: v.openCollection(it), live: true, set: it.Type == mvcc.Set, v: v}, nil
 }
 
 // Len returns the number of members.
@@ -45,8 +45,8 @@ func (s *ZSource) Len() int {
 func (s *ZSource) each(fn func(*mvcc.Element) bool) {
 	if s.live {
 		s.c.Ascend(0, func(e *mvcc.Element) bool {
-			s.v.Walked(1)
-			s.v.work.name(e.Name)
+			s.v.ChargeWalk(1)
+			s.v.work.chargeName(e.Name)
 			return fn(e)
 		})
 	}
@@ -59,14 +59,14 @@ func (s *ZSource) score(e *mvcc.Element) float64 {
 	return mvcc.Score(e.Value)
 }
 
-// find returns the score of the member at the place of e. All collections of names have the same order.
+// find returns the score of the member with the same position as e. All collections of names have the same order.
 func (s *ZSource) find(e *mvcc.Element) (float64, bool) {
 	if !s.live {
 		return 0, false
 	}
-	s.v.work.lookUp(1)
-	s.v.work.more(stepsOfLookup) // for the score
-	s.v.work.name(e.Name)
+	s.v.work.chargeLookups(1)
+	s.v.work.chargeBudgeted(stepsPerLookup) // for the score
+	s.v.work.chargeName(e.Name)
 	found, ok := s.c.Find(e.Major, e.Name)
 	if !ok {
 		return 0, false
@@ -78,17 +78,17 @@ func (s *ZSource) find(e *mvcc.Element) (float64, bool) {
 type Aggregate uint8
 
 const (
-	Sum Aggregate = iota + 1
-	Least
-	Greatest
+	AggregateSum Aggregate = iota + 1
+	AggregateMin
+	AggregateMax
 )
 
-// of adds one more score to the combination. Infinities that cancel each other give 0.
-func (a Aggregate) of(scores, score float64) float64 {
+// combine adds one more score to the combination. Infinities that cancel each other give 0.
+func (a Aggregate) combine(scores, score float64) float64 {
 	switch {
-	case a == Sum:
+	case a == AggregateSum:
 		return zeroForNaN(scores + score)
-	case a == Least && score < scores, a == Greatest && score > scores:
+	case a == AggregateMin && score < scores, a == AggregateMax && score > scores:
 		return score
 	}
 	return scores
@@ -113,15 +113,15 @@ func ZUnion(sources []ZSource, a Aggregate) (list []Scored) {
 	sources = bySize(sources)
 	total := 0
 	for _, s := range sources {
-		s.v.allowance.Take(s.Len() * weighedBytes)
-		s.v.work.more(s.Len() * (stepsOfSort + stepsOfWalk*bits.Len(uint(len(sources)))))
+		s.v.allowance.Charge(s.Len() * weightedMemberBytes)
+		s.v.work.chargeBudgeted(s.Len() * (stepsPerSortedItem + stepsPerVisit*bits.Len(uint(len(sources)))))
 		total += s.Len()
 	}
 	largest := &sources[len(sources)-1]
 	step := max(unionStep, unionStep/64*len(sources))
-	apart(sources, func() {
+	runUnlocked(sources, func() {
 		list = make([]Scored, 0, min(total, 2*largest.Len()))
-		runs, ranks := make([][]weighed, len(sources)), make([]int, len(sources))
+		runs, ranks := make([][]weightedMember, len(sources)), make([]int, len(sources))
 		for at := 0; at < largest.Len(); at += step {
 			end := uint64(math.MaxUint64)
 			if e, more := largest.c.At(at + step); more {
@@ -131,19 +131,18 @@ func ZUnion(sources []ZSource, a Aggregate) (list []Scored) {
 				runs[i] = sources[i].appendRun(runs[i][:0], ranks[i], end)
 				ranks[i] += len(runs[i])
 			}
-			list = summed(list, merged(runs), a)
+			list = appendAggregated(list, mergeRuns(runs), a)
 		}
 		slices.SortFunc(list, compareScored)
 	})
 	return list
 }
 
-// unionStep is how many members of the largest source ZUnion merges at once with the same stretch of the others. It takes more if the sources
-// are many, since each stretch costs a search in each of them.
+// unionStep is how many members of the largest source ZUnion merges at once with the same range of the others. It takes more if there are many sources, because each range costs a search in each of them.
 const unionStep = 1024
 
-// appendRun appends the members from a rank on whose places are in front of end.
-func (s *ZSource) appendRun(run []weighed, rank int, end uint64) []weighed {
+// appendRun appends the members starting at a rank whose majors are below end.
+func (s *ZSource) appendRun(run []weightedMember, rank int, end uint64) []weightedMember {
 	if !s.live {
 		return run
 	}
@@ -152,53 +151,52 @@ func (s *ZSource) appendRun(run []weighed, rank int, end uint64) []weighed {
 		if e.Major >= end {
 			return false
 		}
-		s.v.Walked(1)
-		s.v.work.name(e.Name)
-		run = append(run, weighed{e.Major, Scored{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
+		s.v.ChargeWalk(1)
+		s.v.work.chargeName(e.Name)
+		run = append(run, weightedMember{e.Major, Scored{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
 		return true
 	})
 	return run
 }
 
-// apart runs fn without the lock if possible: see View.Apart.
-func apart(sources []ZSource, fn func()) { sources[0].v.Apart(fn) }
+// runUnlocked runs fn without the lock if possible: see View.UnlockedIfPinned.
+func runUnlocked(sources []ZSource, fn func()) { sources[0].v.UnlockedIfPinned(fn) }
 
-// summed appends members to list, and combines those that occur more than once.
-func summed(list []Scored, all []weighed, a Aggregate) []Scored {
+// appendAggregated appends members to list, and combines those that occur more than once.
+func appendAggregated(list []Scored, all []weightedMember, a Aggregate) []Scored {
 	for i, m := range all {
 		if i > 0 && all[i-1].compare(m) == 0 {
 			last := &list[len(list)-1]
-			last.Score = a.of(last.Score, m.Score)
+			last.Score = a.combine(last.Score, m.Score)
 		} else {
-			list = grown(list, m.Scored)
+			list = appendYielding(list, m.Scored)
 		}
 	}
 	return list
 }
 
-// weighedBytes is the memory of one weighed on any machine, counted twice: in its run, and in the merged result.
-const weighedBytes = 80
+// weightedMemberBytes is the memory charged for one weightedMember on any architecture. It is counted twice: in its run, and in the merged result.
+const weightedMemberBytes = 80
 
-// weighed is a member of a source with its place there.
-type weighed struct {
+// weightedMember is a member of a source, with its position there and its weighted score.
+type weightedMember struct {
 	major uint64
 	Scored
 }
 
-func (m weighed) compare(o weighed) int {
+func (m weightedMember) compare(o weightedMember) int {
 	if c := cmp.Compare(m.major, o.major); c != 0 {
 		return c
 	}
 	return bytes.Compare(m.Name, o.Name)
 }
 
-// merged merges runs into one, in the order of places. Of equal members, the one of an earlier run comes first. Each run is in that order
-// already, since collections are.
-func merged(runs [][]weighed) []weighed {
+// mergeRuns merges runs into one, ordered by position. Of equal members, the one from the earlier run comes first. Each run is already in that order, because collections are.
+func mergeRuns(runs [][]weightedMember) []weightedMember {
 	for len(runs) > 1 {
-		var next [][]weighed
+		var next [][]weightedMember
 		for i := 0; i+1 < len(runs); i += 2 {
-			next = append(next, mergedPair(runs[i], runs[i+1]))
+			next = append(next, mergePair(runs[i], runs[i+1]))
 		}
 		if len(runs)%2 == 1 {
 			next = append(next, runs[len(runs)-1])
@@ -211,11 +209,11 @@ func merged(runs [][]weighed) []weighed {
 	return runs[0]
 }
 
-func mergedPair(a, b []weighed) []weighed {
+func mergePair(a, b []weightedMember) []weightedMember {
 	if len(a) == 0 {
 		return b
 	}
-	list := make([]weighed, 0, len(a)+len(b))
+	list := make([]weightedMember, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {
 		if a[0].compare(b[0]) <= 0 {
 			list, a = append(list, a[0]), a[1:]
@@ -230,17 +228,17 @@ func mergedPair(a, b []weighed) []weighed {
 func ZInter(sources []ZSource, a Aggregate) []Scored {
 	var list []Scored
 	zInter(sources, a, func(m Scored) bool {
-		list = grown(list, m)
+		list = appendYielding(list, m)
 		return true
 	})
-	sources[0].v.work.more(len(list) * stepsOfSort)
-	apart(sources, func() { slices.SortFunc(list, compareScored) })
+	sources[0].v.work.chargeBudgeted(len(list) * stepsPerSortedItem)
+	runUnlocked(sources, func() { slices.SortFunc(list, compareScored) })
 	return list
 }
 
 // ZInterCount returns how many members all sources have in common, but at most limit. A limit of 0 means none.
 func ZInterCount(sources []ZSource, limit int64) (n int64) {
-	zInter(sources, Sum, func(Scored) bool {
+	zInter(sources, AggregateSum, func(Scored) bool {
 		n++
 		return n != limit
 	})
@@ -259,7 +257,7 @@ func zInter(sources []ZSource, a Aggregate, fn func(Scored) bool) {
 			if !ok {
 				return true
 			}
-			scores = a.of(scores, float64(score*s.Weight))
+			scores = a.combine(scores, float64(score*s.Weight))
 		}
 		return fn(Scored{e.Name, scores})
 	})
@@ -268,9 +266,9 @@ func zInter(sources []ZSource, a Aggregate, fn func(Scored) bool) {
 // ZDiff returns the members that only the first source has, sorted by score. The names alias the source.
 func ZDiff(sources []ZSource) (list []Scored) {
 	first := &sources[0]
-	others, gone := subtracted(first, sources[1:])
+	others, excluded := planDiff(first, sources[1:])
 	first.each(func(e *mvcc.Element) bool {
-		if gone[string(e.Name)] {
+		if excluded[string(e.Name)] {
 			return true
 		}
 		for i := range others {
@@ -278,34 +276,34 @@ func ZDiff(sources []ZSource) (list []Scored) {
 				return true
 			}
 		}
-		list = grown(list, Scored{e.Name, first.score(e)})
+		list = appendYielding(list, Scored{e.Name, first.score(e)})
 		return true
 	})
-	sources[0].v.work.more(len(list) * stepsOfSort)
-	apart(sources, func() { slices.SortFunc(list, compareScored) })
+	sources[0].v.work.chargeBudgeted(len(list) * stepsPerSortedItem)
+	runUnlocked(sources, func() { slices.SortFunc(list, compareScored) })
 	return list
 }
 
-// subtracted returns the sources in which ZDiff has to look members up, and the members of first that the rest have: see diffLookups.
-func subtracted(first *ZSource, sources []ZSource) (others []ZSource, gone map[string]bool) {
+// planDiff returns the sources in which ZDiff has to look up members, and the members of first that the remaining sources have: see diffLookups.
+func planDiff(first *ZSource, sources []ZSource) (others []ZSource, excluded map[string]bool) {
 	if !first.v.Since(SemanticsOfWork) {
 		return sources, nil
 	}
-	met, gone := map[mvcc.Revision]bool{}, map[string]bool{}
+	seen, excluded := map[mvcc.Revision]bool{}, map[string]bool{}
 	for _, s := range sources {
 		switch {
-		case !s.live || met[s.c.ID]:
+		case !s.live || seen[s.c.ID]:
 		case len(others) < diffLookups || s.Len() >= first.Len():
 			others = append(others, s)
 		default:
 			s.each(func(e *mvcc.Element) bool {
 				if _, ok := first.find(e); ok {
-					gone[string(e.Name)] = true
+					excluded[string(e.Name)] = true
 				}
 				return true
 			})
 		}
-		met[s.c.ID] = true
+		seen[s.c.ID] = true
 	}
-	return others, gone
+	return others, excluded
 }

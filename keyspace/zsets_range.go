@@ -20,15 +20,14 @@ func (r *ScoreRange) Ranks(c mvcc.Collection) (from, to int) {
 	return from, max(from, to)
 }
 
-// limitMajor returns the least major whose score is not below limit; if behind is true, the least one whose score is above it. -0 equals 0,
-// but has the lower major.
-func limitMajor(limit float64, behind bool) uint64 {
+// limitMajor returns the smallest major whose score is not below limit, or, if after is true, the smallest whose score is above it. -0 equals 0, but has the lower major.
+func limitMajor(limit float64, after bool) uint64 {
 	switch {
-	case limit == 0 && behind:
+	case limit == 0 && after:
 		return mvcc.ScoreMajor(0) + 1
 	case limit == 0:
 		return mvcc.ScoreMajor(0) - 1 // the major of -0
-	case behind:
+	case after:
 		return mvcc.ScoreMajor(limit) + 1
 	}
 	return mvcc.ScoreMajor(limit)
@@ -55,17 +54,17 @@ func (l *LexLimit) compare(name []byte) int {
 // LexRange is the names between two limits.
 type LexRange struct{ Min, Max LexLimit }
 
-func (r *LexRange) reaches(name []byte) bool {
+func (r *LexRange) aboveMin(name []byte) bool {
 	c := r.Min.compare(name)
 	return c > 0 || c == 0 && !r.Min.Open
 }
 
-func (r *LexRange) passed(name []byte) bool {
+func (r *LexRange) beyondMax(name []byte) bool {
 	c := r.Max.compare(name)
 	return c > 0 || c == 0 && r.Max.Open
 }
 
-// lexWalkMax is up to how many members a range of names is found by looking at each, if the scores differ.
+// lexWalkMax is the size up to which a range of names is found by a linear scan, if the scores differ.
 const lexWalkMax = 128
 
 // Ranks returns the ranks of the members whose names are in the range, like ScoreRange. That is well defined only if all members have the same
@@ -80,13 +79,13 @@ func (r *LexRange) Ranks(c mvcc.Collection, reverse bool) (from, to int) {
 	case first.Major == last.Major:
 		from, to = 0, n
 		if !r.Min.First {
-			from = rankBehind(c.Scores, first.Major, r.Min.Name, r.Min.Open)
+			from = rankOfName(c.Scores, first.Major, r.Min.Name, r.Min.Open)
 		}
 		if !r.Max.Last {
-			to = rankBehind(c.Scores, first.Major, r.Max.Name, !r.Max.Open)
+			to = rankOfName(c.Scores, first.Major, r.Max.Name, !r.Max.Open)
 		}
 		return from, max(from, to)
-	case !r.reaches(last.Name) || r.passed(first.Name):
+	case !r.aboveMin(last.Name) || r.beyondMax(first.Name):
 		return 0, 0
 	case n <= lexWalkMax:
 		return r.walk(c.Scores, n, reverse)
@@ -95,15 +94,15 @@ func (r *LexRange) Ranks(c mvcc.Collection, reverse bool) (from, to int) {
 		e, _ := c.Scores.At(i)
 		return e.Name
 	}
-	from = sort.Search(n, func(i int) bool { return r.reaches(at(i)) })
-	to = sort.Search(n, func(i int) bool { return r.passed(at(i)) })
+	from = sort.Search(n, func(i int) bool { return r.aboveMin(at(i)) })
+	to = sort.Search(n, func(i int) bool { return r.beyondMax(at(i)) })
 	return from, max(from, to)
 }
 
-// rankBehind returns the rank of the place of a name; if behind is true, that of the place after it.
-func rankBehind(t mvcc.Tree, major uint64, name []byte, behind bool) int {
-	rank, there := t.Rank(major, name)
-	if there && behind {
+// rankOfName returns the rank at which a name is or would be. If after is true, it returns the rank that follows the name.
+func rankOfName(t mvcc.Tree, major uint64, name []byte, after bool) int {
+	rank, exists := t.Rank(major, name)
+	if exists && after {
 		rank++
 	}
 	return rank
@@ -115,7 +114,7 @@ func (r *LexRange) walk(t mvcc.Tree, n int, reverse bool) (from, to int) {
 	if reverse {
 		to = n
 		t.Descend(n-1, func(e *mvcc.Element) bool {
-			if !r.passed(e.Name) {
+			if !r.beyondMax(e.Name) {
 				return false
 			}
 			to--
@@ -123,7 +122,7 @@ func (r *LexRange) walk(t mvcc.Tree, n int, reverse bool) (from, to int) {
 		})
 		from = to
 		t.Descend(to-1, func(e *mvcc.Element) bool {
-			if !r.reaches(e.Name) {
+			if !r.aboveMin(e.Name) {
 				return false
 			}
 			from--
@@ -132,7 +131,7 @@ func (r *LexRange) walk(t mvcc.Tree, n int, reverse bool) (from, to int) {
 		return from, to
 	}
 	t.Ascend(0, func(e *mvcc.Element) bool {
-		if r.reaches(e.Name) {
+		if r.aboveMin(e.Name) {
 			return false
 		}
 		from++
@@ -140,7 +139,7 @@ func (r *LexRange) walk(t mvcc.Tree, n int, reverse bool) (from, to int) {
 	})
 	to = from
 	t.Ascend(from, func(e *mvcc.Element) bool {
-		if r.passed(e.Name) {
+		if r.beyondMax(e.Name) {
 			return false
 		}
 		to++

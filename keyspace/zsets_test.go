@@ -93,7 +93,7 @@ func TestZSetModel(t *testing.T) {
 				z.Remove([]byte(name))
 				slow = slow.without(name)
 			default:
-				if _, _, err := z.Add(Scored{[]byte(name), score}, Adding{}); err != nil {
+				if _, _, err := z.Add(Scored{[]byte(name), score}, AddOptions{}); err != nil {
 					t.Fatal(err)
 				}
 				slow = slow.with(name, score+0)
@@ -149,7 +149,7 @@ func TestLexRanks(t *testing.T) {
 				if x.Max.First {
 					x.Max.Last = false
 				}
-				n, want := slow.span(func(m Scored) bool { return x.reaches(m.Name) && !x.passed(m.Name) })
+				n, want := slow.span(func(m Scored) bool { return x.aboveMin(m.Name) && !x.beyondMax(m.Name) })
 				if from, to := x.Ranks(z.Collection(), r.rand.IntN(2) == 0); to-from != n || n > 0 && from != want {
 					t.Fatalf("of %d, %+v is %d to %d, want %d from %d", size, x, from, to, n, want)
 				}
@@ -194,21 +194,21 @@ func TestZUnionModel(t *testing.T) {
 						in++
 					}
 				}
-				first, there := models[0][name]
+				first, exists := models[0][name]
 				if in > 0 {
 					union = union.with(name, sum)
 				}
 				if in == len(models) {
 					inter = inter.with(name, sum)
 				}
-				if there && in == 1 {
+				if exists && in == 1 {
 					diff = diff.with(name, first)
 				}
 			}
 			for _, c := range []struct {
 				what      string
 				got, want slowZSet
-			}{{"union", ZUnion(sources, Sum), union}, {"inter", ZInter(sources, Sum), inter}, {"diff", ZDiff(sources), diff}} {
+			}{{"union", ZUnion(sources, AggregateSum), union}, {"inter", ZInter(sources, AggregateSum), inter}, {"diff", ZDiff(sources), diff}} {
 				if c.got.String() != c.want.String() {
 					t.Fatalf("round %d: %s\n got %v\nwant %v", round, c.what, c.got, c.want)
 				}

@@ -12,10 +12,10 @@ import (
 type Kind uint8
 
 const (
-	Searches Kind = iota + 1 // it passes or removes any number of elements of its keys
-	Pops                     // it takes as many as an argument says
-	Combines                 // it makes a key from others
-	Restores                 // it makes a key from a dump
+	Searches Kind = iota + 1 // it scans or removes any number of elements of its keys
+	Pops                     // it pops as many elements as an argument says
+	Combines                 // it builds a key from other keys
+	Restores                 // it builds a key from a dump
 	Script                   // it may do anything
 )
 
@@ -41,74 +41,73 @@ func KindOf(s *command.Spec) Kind {
 	return 0
 }
 
-// Way is how a request goes to the log; 0 is as it is. A MULTI block takes the highest way of its commands.
-type Way uint8
+// Route is how a request reaches the log; 0 means unchanged. A MULTI block takes the highest route of its commands.
+type Route uint8
 
 const (
-	Trial  Way = iota + 1 // apply finds out whether it is large
-	Beside                // it is large: see Runner
+	BoundedAttempt Route = iota + 1 // apply finds out whether it is large
+	Background                      // it is large: see Runner
 )
 
-// Never is a number of changes that stands for no limit: all requests go to the log as they are.
-const Never = math.MaxInt32
+// NoLimit is the number of changes that turns background requests off: all requests go to the log unchanged.
+const NoLimit = math.MaxInt32
 
-// dumpedElement is about how many bytes an element takes in a dump.
-const dumpedElement = 8
+// dumpBytesPerElement is about how many bytes an element takes in a dump.
+const dumpBytesPerElement = 8
 
-// Way returns the way of a command of this kind, if up to few changes are not large.
-func (k Kind) Way(s *command.Spec, args [][]byte, few int) Way {
-	if few == Never {
+// Route returns the route of a command of this kind. A request with up to changesMax changes is not large.
+func (k Kind) Route(s *command.Spec, args [][]byte, changesMax int) Route {
+	if changesMax == NoLimit {
 		return 0
 	}
 	switch k {
 	case 0:
-		if len(args) > few && s.Write != nil && s.Flags&command.Blocking == 0 && (len(args)-2)/argumentsOfElement(s) > few {
-			return Beside
+		if len(args) > changesMax && s.Write != nil && s.Flags&command.Blocking == 0 && (len(args)-2)/argsPerElement(s) > changesMax {
+			return Background
 		}
 	case Pops:
-		if count(s, args) > int64(few) {
-			return Trial
+		if popCount(s, args) > int64(changesMax) {
+			return BoundedAttempt
 		}
 	case Restores:
-		if dump := args[3]; len(dump)/dumpedElement > few && dump[0] != 0 { // type 0 is a string
-			return Beside
+		if dump := args[3]; len(dump)/dumpBytesPerElement > changesMax && dump[0] != 0 { // type 0 is a string
+			return Background
 		}
 	default:
-		return Trial
+		return BoundedAttempt
 	}
 	return 0
 }
 
-// BytesOfString is how many bytes of a string in a request count as one change, and BytesOfRequest
-// how many bytes of any request.
+// StringBytesPerChange is how many bytes of a string value count as one change, and RequestBytesPerChange how many bytes of any request.
 const (
-	BytesOfString  = 256
-	BytesOfRequest = 1 << 10
+	StringBytesPerChange  = 256
+	RequestBytesPerChange = 1 << 10
 )
 
-// BringsLongString reports whether a command gives a key a new value that is large by its length.
-func BringsLongString(s *command.Spec, args [][]byte, few int) bool {
+// SetsLongString reports whether a command sets a key to a string that is long enough to make the request large.
+func SetsLongString(s *command.Spec, args [][]byte, changesMax int) bool {
 	switch s.Name {
 	case "SET", "SETNX", "GETSET":
-		return len(args[2])/BytesOfString > few
+		return len(args[2])/StringBytesPerChange > changesMax
 	case "SETEX", "PSETEX":
-		return len(args[3])/BytesOfString > few
+		return len(args[3])/StringBytesPerChange > changesMax
 	}
 	return false
 }
 
-// count returns how many elements a command of the kind Pops takes at most.
-func count(s *command.Spec, args [][]byte) int64 {
+// popCount returns the maximum number of elements that a command of the kind Pops removes.
+func popCount(s *command.Spec, args [][]byte) int64 {
 	at := 2
 	switch s.Name {
 	case "SPOP", "ZPOPMIN", "ZPOPMAX", "LPOP", "RPOP":
-	case "XAUTOCLAIM": // COUNT n is in front of JUSTID, or behind it
+	case "XAUTOCLAIM": // COUNT n may come before or after JUSTID
 		if at = 7; len(args) > 6 && bytes.EqualFold(args[6], []byte("JUSTID")) {
 			at++
 		}
 	default:
-		_, most := s.Takes(args)
-		return int64(most)
+		_, limit := s.PopRange(args)
+		return int64(limit)
 	}
 	if at >= len(args) {
 		return 0
@@ -117,8 +116,8 @@ func count(s *command.Spec, args [][]byte) int64 {
 	return n
 }
 
-// argumentsOfElement returns how many arguments of a command make one change.
-func argumentsOfElement(s *command.Spec) int {
+// argsPerElement returns how many arguments of a command make one change.
+func argsPerElement(s *command.Spec) int {
 	switch s.Name {
 	case "DEL", "UNLINK", "XDEL", "XDELEX", "XACK", "XACKDEL", "XNACK", "XCLAIM":
 		return 1
@@ -131,7 +130,7 @@ func argumentsOfElement(s *command.Spec) int {
 	case "list", "set", "hash", "sorted-set", "hyperloglog":
 		return 1
 	}
-	return math.MaxInt // its arguments are no elements
+	return math.MaxInt // its arguments are not elements
 }
 
 // onlyRemoves reports whether a command adds no data, and returns its errors before its first change.
@@ -144,14 +143,11 @@ func onlyRemoves(s *command.Spec) bool {
 	return false
 }
 
-// The reads of a MULTI block run on one member only. So a limit that one of them exceeds in the log
-// could not roll back the block's writes. A block whose reads may come near a limit runs in the
-// background from the start.
+// The reads of a MULTI block run on only one member. So if one of them exceeded a limit in apply, the block's writes could not be rolled back. A block whose reads may come close to a limit therefore runs in the background from the start.
 const (
-	// SlowReadsMax is how many reads that do not take constant time a block in the log may have.
+	// SlowReadsMax is the maximum number of reads that take more than constant time in a block that runs in apply.
 	SlowReadsMax = 1000
-	// PartialReadsMax is how many such reads are assumed to return only a small part of their keys,
-	// unless ListsAll says otherwise.
+	// PartialReadsMax is the number of such reads that are assumed to return only a small part of their keys, unless ReturnsAllElements says otherwise.
 	PartialReadsMax = 16
 
 	combinedKeysMax = 16      // of one union, intersection or difference in such a block
@@ -161,8 +157,8 @@ const (
 
 // MayExceedLimits reports whether the work of a read is not bounded by the size of a few keys, or
 // cannot be deferred.
-func MayExceedLimits(s *command.Spec, args [][]byte, few int) bool {
-	if !s.Forks() {
+func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
+	if !s.RunsInBackground() {
 		return false
 	}
 	switch s.Name {
@@ -172,7 +168,7 @@ func MayExceedLimits(s *command.Spec, args [][]byte, few int) bool {
 		return len(args) > combinedKeysMax
 	case "SRANDMEMBER", "HRANDFIELD", "ZRANDMEMBER":
 		n, _ := keyspace.ParseInt(args[min(2, len(args)-1)])
-		return len(args) > 2 && n < -int64(few)
+		return len(args) > 2 && n < -int64(changesMax)
 	case "SCAN", "SSCAN", "HSCAN", "ZSCAN":
 		for i := 2; i < len(args); i++ {
 			n, _ := keyspace.ParseInt(args[i])
@@ -181,11 +177,11 @@ func MayExceedLimits(s *command.Spec, args [][]byte, few int) bool {
 			}
 		}
 	}
-	return s.Flags&command.Long != 0 || len(args) > readArgsMax
+	return s.Flags&command.LongRead != 0 || len(args) > readArgsMax
 }
 
-// ListsAll reports whether the reply to a read may be as large as the collections at its keys.
-func ListsAll(s *command.Spec, args [][]byte) bool {
+// ReturnsAllElements reports whether the reply to a read may be as large as the collections at its keys.
+func ReturnsAllElements(s *command.Spec, args [][]byte) bool {
 	switch s.Name {
 	case "HGETALL", "HKEYS", "HVALS", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "ZUNION", "ZINTER", "ZDIFF", "DUMP":
 		return true
@@ -195,8 +191,10 @@ func ListsAll(s *command.Spec, args [][]byte) bool {
 	return false
 }
 
-// stepsOfChange is how many steps a trial may take for each change that it may make.
-const stepsOfChange = 100
+// stepsPerChange is how many steps a bounded attempt may take for each change that it may make.
+const stepsPerChange = 100
 
-// Steps returns the steps of a trial that may make so many changes.
-func Steps(changes int) int { return min(changes, math.MaxInt32/stepsOfChange) * stepsOfChange }
+// AttemptSteps returns the step limit of a bounded attempt that may make that many changes.
+func AttemptSteps(changes int) int {
+	return min(changes, math.MaxInt32/stepsPerChange) * stepsPerChange
+}

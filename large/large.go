@@ -1,20 +1,17 @@
-// Package large runs requests in the background that would keep all other clients waiting if they
-// ran in apply. docs/design/large.md has the reasons.
+// Package large runs requests in the background that would block all other clients if they ran in apply. docs/design/large.md gives the reasons.
 //
-//	trial    SUNIONSTORE d a b     apply undoes it after large-request-changes changes, on all members alike
-//	hold     d a b                 nodes delay the writes of their clients to these keys (holds.go)
-//	                               this node runs the command on a fork, without the store's lock (sm.Machine.Fork)
-//	part     3,000 members         for a draft, which nobody sees. Writes of others go between the parts
+//	attempt  SUNIONSTORE d a b   every member rolls it back after large-request-changes changes
+//	lock     d a b               nodes delay their clients' writes to these keys (key_locks.go)
+//	                             this node runs the command on a scratch store, without the store's lock
+//	part     3,000 members       goes to a hidden staged key; other writes run between the parts
 //	part     ...
-//	result                         if d, a and b are unchanged, the draft becomes d, at one revision
+//	result                       if d, a and b are unchanged, the staged key becomes d, in one revision
 //
-// A request that depends on a whole database locks that instead of holding keys. A request that
-// cannot run on a fork goes to the log as it is. Only time and memory refuse one (monitor.go).
+// A request that depends on a whole database locks the database instead of keys. A request that cannot run on a scratch store goes to the log unchanged. A request is only refused for exceeding its time or memory (monitor.go).
 //
 // # Goroutines
 //
-// Runner.Start starts two for each job: one does the work, and one tells the members each second that the job is alive. Both end with the job,
-// or when Options.Life ends.
+// Runner.Start starts two for each job: one does the work, and one sends the members a keep-alive every second. Both exit when the job finishes or Options.Context is canceled.
 package large
 
 import (
@@ -34,74 +31,73 @@ import (
 )
 
 const (
-	// A node runs a job at a time for each memoryOfJob bytes that it has. A job has its result in memory, and the values of its script.
-	memoryOfJob = 512 << 20
-	jobsMax     = 4
+	// A node runs one job at a time for each memoryPerJob bytes of its memory. A job keeps its result and the values of its script in memory.
+	memoryPerJob = 512 << 20
+	jobsMax      = 4
 )
 
-// Options are what a Runner needs of its node.
+// Options has what a Runner needs from its node.
 type Options struct {
-	Life     context.Context
-	Conf     *conf.Set
-	Memory   int64 // bytes that the node may use; 0 if that is not known
-	Machine  *sm.Machine
-	Writer   *commit.Writer
-	Holds    *Holds
-	Estimate func() int64      // of log time
-	Heavy    func(work func()) // starts work that needs a processor for long
+	Context         context.Context
+	Conf            *conf.Set
+	Memory          int64 // bytes that the node may use; 0 if that is not known
+	Machine         *sm.Machine
+	Writer          *commit.Writer
+	KeyLocks        *KeyLocks
+	EstimateLogTime func() int64      // returns the estimated current log time
+	RunCPUBound     func(work func()) // starts work that needs a lot of CPU time
 }
 
 // Client is the sender of a large request. Its methods run on a goroutine of the job.
 type Client interface {
-	// Propose takes a request to the log in the client's name, and waits for the outcome. It returns false if the request was undone. Otherwise
-	// the client has its reply. large is for its op, and trial says that the request may be undone.
-	Propose(request []byte, large *sm.Large, trial bool) bool
+	// Propose proposes a request on behalf of the client, and waits for the outcome. It returns false if the request was rolled back; otherwise the client has received its reply. large is attached to the request's op, and bounded marks a bounded attempt, which may be rolled back.
+	Propose(request []byte, large *sm.Large, bounded bool) bool
 	// Refuse answers a request that had no effect.
 	Refuse(reply []byte)
 }
 
-// Runner runs the large requests of one node. Any goroutine may use it.
+// Runner runs the large requests of one node. It is safe for concurrent use.
 type Runner struct {
-	Beside  atomic.Int64 // jobs that ended on a fork
-	InApply atomic.Int64 // jobs that went to the log as they were
+	InBackground atomic.Int64 // counts the jobs that completed on a scratch store
+	InApply      atomic.Int64 // counts the jobs that ran in apply after all
 
-	o         Options
-	slots     chan struct{}
-	exclusive sync.RWMutex // shared by the jobs that run; a job that needs all memory has it alone. Taken after a slot
-	forkBytes atomic.Int64 // memory of all forks
-	started   atomic.Int64 // jobs that have got a slot so far
+	o            Options
+	slots        chan struct{}
+	exclusive    sync.RWMutex // shared by running jobs, and held exclusively by a job that needs all memory; taken after a slot
+	scratchBytes atomic.Int64 // memory of all scratch stores
+	started      atomic.Int64 // counts the jobs that have got a slot
 }
 
 // New returns a Runner.
 func New(o Options) *Runner {
 	jobs := int64(jobsMax)
 	if o.Memory > 0 {
-		jobs = min(max(o.Memory/memoryOfJob, 1), jobsMax)
+		jobs = min(max(o.Memory/memoryPerJob, 1), jobsMax)
 	}
 	return &Runner{o: o, slots: make(chan struct{}, jobs)}
 }
 
-// job is a request at work.
+// job is a large request in progress.
 type job struct {
 	*Runner
 	sm.Job
-	client Client
-	trip   time.Duration // the shortest time that one of its entries took
-	ran    time.Duration // on forks so far
-	bytes  int64         // its part of Runner.forkBytes
+	client          Client
+	roundTrip       time.Duration // the shortest time that one of its log entries took
+	runTime         time.Duration // time spent on scratch stores so far
+	ownScratchBytes int64         // its share of Runner.scratchBytes
 
-	// How the next attempt runs. Each that fails widens these.
-	keys      []mvcc.Seen // to hold
-	locks     bool        // it locks db
-	db        uint32      // or mvcc.AllDatabases
-	copyAll   bool
-	alone     bool
-	conflicts int
+	// The following fields configure the next attempt. Each failed attempt widens them.
+	keys            []mvcc.SeenKey // the keys to lock
+	locksDB         bool           // lock db instead of keys
+	db              uint32         // may be mvcc.AllDatabases
+	copyAll         bool
+	runsExclusively bool
+	conflicts       int
 }
 
-// Start begins a job and returns at once. The client gets one reply, unless the node ends first.
+// Start starts a job and returns at once. The client gets exactly one reply, unless the node shuts down first.
 func (r *Runner) Start(request sm.Job, c Client) {
-	j := &job{Runner: r, Job: request, client: c, trip: time.Hour}
+	j := &job{Runner: r, Job: request, client: c, roundTrip: time.Hour}
 	go j.run()
 }
 
@@ -111,73 +107,71 @@ func (j *job) run() {
 		err = j.runInSlot()
 	}
 	switch {
-	case err == nil, j.o.Life.Err() != nil:
-	case errors.Is(err, mvcc.ErrNoFork), errors.Is(err, keyspace.ErrNoMemory) && j.onlyRemoves():
-		j.inApply()
+	case err == nil, j.o.Context.Err() != nil:
+	case errors.Is(err, mvcc.ErrNeedsRealStore), errors.Is(err, keyspace.ErrNoMemory) && j.onlyRemoves():
+		j.runInApply()
 	default:
 		j.client.Refuse(j.ErrorReply(err))
 	}
 }
 
 func (j *job) plan() (err error) {
-	j.heavy(func() {
-		var forks bool
-		if j.keys, forks = j.o.Machine.Plan(&j.Job); !forks {
-			err = mvcc.ErrNoFork
+	j.runCPUBound(func() {
+		var inBackground bool
+		if j.keys, inBackground = j.o.Machine.Plan(&j.Job); !inBackground {
+			err = mvcc.ErrNeedsRealStore
 		}
 	})
-	if err == nil && len(j.keys) > mvcc.ForkKeysMax {
+	if err == nil && len(j.keys) > mvcc.ScratchKeysMax {
 		for _, k := range j.keys {
-			err = j.widen(k.DB)
+			err = j.widenLock(k.DB)
 		}
 		j.keys = nil
 	}
 	return err
 }
 
-// runInSlot returns nil if the client has its reply. A job that lacks memory runs again alone, if
-// that gives it more.
+// runInSlot returns nil if the client has received its reply. A job that runs out of memory is retried as the only job, if that gives it more memory.
 func (j *job) runInSlot() error {
 	j.slots <- struct{}{}
 	defer func() { <-j.slots }()
 	number, others := j.started.Add(1), len(j.slots) > 1
 	j.exclusive.RLock()
-	err := j.runHolding()
+	err := j.runWithLocks()
 	j.exclusive.RUnlock()
 
-	scriptMayGrow := j.o.Conf.Bytes("script-memory-max") == 0 && j.share(shareScriptAlone) > keyspace.DefaultScriptBytes
+	scriptMayGrow := j.o.Conf.Bytes("script-memory-max") == 0 && j.share(shareScriptExclusive) > keyspace.DefaultScriptBytes
 	others = others || j.started.Load() > number
-	if j.alone = command.ExceedsScriptMemory(err) && scriptMayGrow || errors.Is(err, keyspace.ErrNoMemory) && others; !j.alone {
+	if j.runsExclusively = command.ExceedsScriptMemory(err) && scriptMayGrow || errors.Is(err, keyspace.ErrNoMemory) && others; !j.runsExclusively {
 		return err
 	}
 	j.exclusive.Lock()
 	defer j.exclusive.Unlock()
-	return j.runHolding()
+	return j.runWithLocks()
 }
 
-// runHolding makes the job's attempts while other nodes know of it.
-func (j *job) runHolding() (err error) {
+// runWithLocks runs the job's attempts, and keeps its locks alive on all nodes.
+func (j *job) runWithLocks() (err error) {
 	j.ID = rand.Uint64()
-	ctx, cancel := context.WithCancel(j.o.Life)
+	ctx, cancel := context.WithCancel(j.o.Context)
 	defer cancel()
-	j.o.Holds.claim(ctx, j.ID, j.keys)
+	j.o.KeyLocks.acquire(ctx, j.ID, j.keys)
 	go j.keepAlive(ctx, j.ID)
-	j.heavy(func() { err = j.attempts() })
+	j.runCPUBound(func() { err = j.runAttempts() })
 	return err
 }
 
-func (j *job) heavy(work func()) {
+func (j *job) runCPUBound(work func()) {
 	done := make(chan struct{})
-	j.o.Heavy(func() {
+	j.o.RunCPUBound(func() {
 		defer close(done)
 		work()
 	})
 	<-done
 }
 
-// inApply sends the request to the log as it is. A command that only removes data has no limits
-// there, and takes little memory.
-func (j *job) inApply() {
+// runInApply proposes the request unchanged. A command that only removes data has no limits in apply, and needs little memory.
+func (j *job) runInApply() {
 	j.InApply.Add(1)
 	request := j.Request
 	if j.onlyRemoves() {

@@ -80,7 +80,7 @@ func TestLargeQueueAgainstMap(t *testing.T) {
 		}
 	}
 	move := func(id uint32, deadline int64) {
-		if old, there := slow[id]; there {
+		if old, found := slow[id]; found {
 			q.Remove(old, id)
 		}
 		q.Add(deadline, id)

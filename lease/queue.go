@@ -15,37 +15,37 @@ func NewQueue[ID cmp.Ordered]() *Queue[ID] { return &Queue[ID]{root: &node[ID]{}
 
 // Add adds id with a deadline. An id may have several deadlines. Adding the same pair again changes nothing.
 func (q *Queue[ID]) Add(deadline int64, id ID) {
-	if !q.root.add(due[ID]{deadline, id}) {
+	if !q.root.add(deadlinePair[ID]{deadline, id}) {
 		return
 	}
 	q.len++
 	if r := q.root; len(r.pairs) > nodeMax {
-		q.root = &node[ID]{pairs: []due[ID]{r.pairs[0]}, below: []*node[ID]{r}}
+		q.root = &node[ID]{pairs: []deadlinePair[ID]{r.pairs[0]}, children: []*node[ID]{r}}
 		q.root.split(0)
 	}
 }
 
 // Remove removes a pair. It does nothing if the pair is not there.
 func (q *Queue[ID]) Remove(deadline int64, id ID) {
-	if !q.root.remove(due[ID]{deadline, id}) {
+	if !q.root.remove(deadlinePair[ID]{deadline, id}) {
 		return
 	}
 	q.len--
-	for len(q.root.below) == 1 {
-		q.root = q.root.below[0]
+	for len(q.root.children) == 1 {
+		q.root = q.root.children[0]
 	}
 }
 
 // Due calls fn for each id whose deadline is at or before now, earliest first, until fn returns false. fn must not change the queue.
 func (q *Queue[ID]) Due(now int64, fn func(deadline int64, id ID) bool) {
-	q.root.ascend(func(d due[ID]) bool { return d.deadline <= now && fn(d.deadline, d.id) })
+	q.root.ascend(func(d deadlinePair[ID]) bool { return d.deadline <= now && fn(d.deadline, d.id) })
 }
 
 // Next returns the earliest deadline.
 func (q *Queue[ID]) Next() (deadline int64, ok bool) {
 	n := q.root
-	for n.below != nil {
-		n = n.below[0]
+	for n.children != nil {
+		n = n.children[0]
 	}
 	if len(n.pairs) == 0 {
 		return 0, false

@@ -5,30 +5,28 @@ import (
 	"slices"
 )
 
-// A Queue is a B-tree with all pairs in its leaves. google/btree calls a function for each comparison, and takes half as long again to move a
-// deadline. That would show: requests with EXPIRE spend a tenth of their time here.
+// A Queue is a B-tree with all pairs in its leaves. google/btree calls a function for each comparison, and takes 50% longer to move a deadline. That matters because requests with EXPIRE spend a tenth of their time here.
 
-// nodeMax is how many pairs a node may have. With one more, which makes it split, it fills a kilobyte.
+// nodeMax is the maximum number of pairs in a node. With one more, which makes it split, a node fills a kilobyte.
 const nodeMax = 63
 
-type due[ID cmp.Ordered] struct {
+type deadlinePair[ID cmp.Ordered] struct {
 	deadline int64
 	id       ID
 }
 
-func (a *due[ID]) before(b *due[ID]) bool {
+func (a *deadlinePair[ID]) before(b *deadlinePair[ID]) bool {
 	return a.deadline < b.deadline || a.deadline == b.deadline && a.id < b.id
 }
 
-// node is a leaf, or has nodes below it. Then pairs[i] is a bound and need not be in the queue: all pairs in below[i] are at or behind it, and
-// all in below[i-1] before it. Invariant: no node but the root is empty.
+// node is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not be in the queue: all pairs in children[i] are at or after it, and all in children[i-1] are before it. Invariant: only the root may be empty.
 type node[ID cmp.Ordered] struct {
-	pairs []due[ID]
-	below []*node[ID]
+	pairs    []deadlinePair[ID]
+	children []*node[ID]
 }
 
 // seek returns the position of d, or the one where it would be inserted.
-func (n *node[ID]) seek(d *due[ID]) (at int, there bool) {
+func (n *node[ID]) seek(d *deadlinePair[ID]) (at int, found bool) {
 	end := len(n.pairs)
 	for at < end {
 		if mid := int(uint(at+end) / 2); n.pairs[mid].before(d) {
@@ -40,97 +38,96 @@ func (n *node[ID]) seek(d *due[ID]) (at int, there bool) {
 	return at, at < len(n.pairs) && n.pairs[at] == *d
 }
 
-// way returns the index of the child node that may have d, or -1 if d is before all of them.
-func (n *node[ID]) way(d *due[ID]) int {
-	at, there := n.seek(d)
-	if !there {
+// childFor returns the index of the child node that may have d, or -1 if d is before all of them.
+func (n *node[ID]) childFor(d *deadlinePair[ID]) int {
+	at, found := n.seek(d)
+	if !found {
 		at--
 	}
 	return at
 }
 
 // add adds a pair, and returns false if it is there already. The caller splits a node that has become too large.
-func (n *node[ID]) add(d due[ID]) bool {
-	if n.below == nil {
-		at, there := n.seek(&d)
-		if !there {
+func (n *node[ID]) add(d deadlinePair[ID]) bool {
+	if n.children == nil {
+		at, found := n.seek(&d)
+		if !found {
 			n.pairs = slices.Insert(n.pairs, at, d)
 		}
-		return !there
+		return !found
 	}
-	i := n.way(&d)
+	i := n.childFor(&d)
 	if i < 0 {
 		i, n.pairs[0] = 0, d
 	}
-	if !n.below[i].add(d) {
+	if !n.children[i].add(d) {
 		return false
 	}
-	if len(n.below[i].pairs) > nodeMax {
+	if len(n.children[i].pairs) > nodeMax {
 		n.split(i)
 	}
 	return true
 }
 
-// split moves the second half of a child node to a new one. Of the last node it moves an eighth only: most deadlines are later than all
-// others, so the node that it leaves behind stays nearly full.
+// split moves the second half of a child to a new node. From the last child it moves only an eighth: most new deadlines are later than all others, so the old node stays nearly full.
 func (n *node[ID]) split(i int) {
-	left := n.below[i]
+	left := n.children[i]
 	half := len(left.pairs) / 2
-	if i == len(n.below)-1 {
+	if i == len(n.children)-1 {
 		half = len(left.pairs) * 7 / 8
 	}
-	right := &node[ID]{pairs: append(make([]due[ID], 0, nodeMax+1), left.pairs[half:]...)}
-	if left.below != nil {
-		right.below = append(make([]*node[ID], 0, nodeMax+1), left.below[half:]...)
-		left.below = slices.Delete(left.below, half, len(left.below))
+	right := &node[ID]{pairs: append(make([]deadlinePair[ID], 0, nodeMax+1), left.pairs[half:]...)}
+	if left.children != nil {
+		right.children = append(make([]*node[ID], 0, nodeMax+1), left.children[half:]...)
+		left.children = slices.Delete(left.children, half, len(left.children))
 	}
 	left.pairs = slices.Delete(left.pairs, half, len(left.pairs))
 	n.pairs = slices.Insert(n.pairs, i+1, right.pairs[0])
-	n.below = slices.Insert(n.below, i+1, right)
+	n.children = slices.Insert(n.children, i+1, right)
 }
 
 // remove removes a pair, and returns false if it is not there.
-func (n *node[ID]) remove(d due[ID]) bool {
-	if n.below == nil {
-		at, there := n.seek(&d)
-		if there {
+func (n *node[ID]) remove(d deadlinePair[ID]) bool {
+	if n.children == nil {
+		at, found := n.seek(&d)
+		if found {
 			n.pairs = slices.Delete(n.pairs, at, at+1)
 		}
-		return there
+		return found
 	}
-	i := n.way(&d)
-	if i < 0 || !n.below[i].remove(d) {
+	i := n.childFor(&d)
+	if i < 0 || !n.children[i].remove(d) {
 		return false
 	}
-	if len(n.below[i].pairs) < nodeMax/3 {
+	if len(n.children[i].pairs) < nodeMax/3 {
 		n.join(i)
 	}
 	return true
 }
 
-// join puts a small node below together with one beside it, if one node has room for both. An empty one goes in any case.
+// join merges a small child with a neighbour if both fit into one node. An empty child is always removed.
 func (n *node[ID]) join(i int) {
-	for at := max(i-1, 0); at <= i && at+1 < len(n.below); at++ {
-		left, right := n.below[at], n.below[at+1]
+	for at := max(i-1, 0); at <= i && at+1 < len(n.children); at++ {
+		left, right := n.children[at], n.children[at+1]
 		if len(left.pairs)+len(right.pairs) <= nodeMax {
-			left.pairs, left.below = append(left.pairs, right.pairs...), append(left.below, right.below...)
-			n.pairs, n.below = slices.Delete(n.pairs, at+1, at+2), slices.Delete(n.below, at+1, at+2)
+			left.pairs, left.children = append(left.pairs, right.pairs...), append(left.children, right.children...)
+			n.pairs, n.children = slices.Delete(n.pairs, at+1, at+2), slices.Delete(n.children, at+1, at+2)
 			return
 		}
 	}
-	if len(n.below[i].pairs) == 0 { // it was the only one
-		n.pairs, n.below = n.pairs[:0], n.below[:0]
+	if len(n.children[i].pairs) == 0 { // it was the only child
+		n.pairs, n.children = n.pairs[:0], n.children[:0]
 	}
 }
 
 // ascend calls fn with each pair in order, until fn returns false.
-func (n *node[ID]) ascend(fn func(due[ID]) bool) bool {
-	for _, b := range n.below {
+func (n *node[ID]) ascend(fn func(deadlinePair[ID]) bool) bool {
+	for _, b := range n.children {
 		if !b.ascend(fn) {
 			return false
 		}
 	}
-	if n.below == nil {
+	if n.children == nil {
 		for _, d := range n.pairs {
 			if !fn(d) {
 				return false

@@ -11,15 +11,14 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Addresses are those by which other members reach a node, and the one on which its Raft transport listens.
+// Addresses are the addresses at which other members reach a node, and the one on which its Raft transport listens.
 type Addresses struct {
 	Raft, Listen string
 	TLS          *replica.TLS
-	Client       string // where members ask each other, too; "" without a port for that
+	Client       string // also used for requests between members; "" if there is no client port
 }
 
-// ownAddresses reads them from the configuration. Raft listens on loopback unless raft-bind is set, and cluster-announce-* replace what others are told. A node that serves
-// clients on a unix socket only gets a free port for Raft.
+// ownAddresses reads this node's addresses from the configuration. Raft listens on loopback unless raft-bind is set, and cluster-announce-* override the advertised addresses. A node that serves clients only on a Unix socket gets a free port for Raft.
 func ownAddresses(view *conf.View) (a Addresses, err error) {
 	port := view.RaftPort()
 	if a.TLS, err = raftTLS(view); err != nil {
@@ -29,7 +28,7 @@ func ownAddresses(view *conf.View) (a Addresses, err error) {
 	if bind == "" {
 		bind = "127.0.0.1"
 	}
-	host, announced := reachable(bind), view.String("cluster-announce-ip")
+	host, announced := advertisedHost(bind), view.String("cluster-announce-ip")
 	if announced != "" {
 		host = announced
 	}
@@ -63,7 +62,7 @@ func freePort(host string) (int64, error) {
 	return int64(l.Addr().(*net.TCPAddr).Port), nil
 }
 
-// clientHost returns the host of the client port. Where clients are served on all addresses it is the host of Raft, as other members ask this node there, too.
+// clientHost returns the host of the client port. If clients are served on all addresses it is Raft's host, since other members connect to the client port too.
 func clientHost(view *conf.View, raftHost string) string {
 	host := ListenHost(strings.TrimPrefix(view.List("bind")[0], "-"))
 	if ip := net.ParseIP(host); view.String("cluster-announce-ip") != "" || ip != nil && ip.IsUnspecified() {
@@ -83,8 +82,8 @@ func ListenHost(word string) string {
 	return word
 }
 
-// reachable returns the address by which others reach a host that this node listens on. For all addresses it is the machine's first.
-func reachable(host string) string {
+// advertisedHost returns the address at which others reach a host that this node listens on. For a wildcard it is the machine's first address.
+func advertisedHost(host string) string {
 	ip := net.ParseIP(ListenHost(host))
 	if ip == nil || !ip.IsUnspecified() {
 		return host
@@ -96,8 +95,8 @@ func reachable(host string) string {
 	return firstAddress(all, ip.To4() == nil)
 }
 
-// firstAddress returns the first address of IPv4 by which others reach a machine. Where there is none, and the node listens on IPv6, it returns the first one of IPv6.
-func firstAddress(all []net.Addr, six bool) string {
+// firstAddress returns the machine's first routable IPv4 address. If there is none and the node listens on IPv6, it returns the first IPv6 address.
+func firstAddress(all []net.Addr, ipv6 bool) string {
 	own := "127.0.0.1"
 	for _, a := range all {
 		n, ok := a.(*net.IPNet)
@@ -105,7 +104,7 @@ func firstAddress(all []net.Addr, six bool) string {
 		case !ok || !n.IP.IsGlobalUnicast():
 		case n.IP.To4() != nil:
 			return n.IP.String()
-		case six && own == "127.0.0.1":
+		case ipv6 && own == "127.0.0.1":
 			own = n.IP.String()
 		}
 	}
@@ -120,21 +119,21 @@ func (g *Group) Self() sm.Member {
 // FormatID returns the id of a node or a cluster as commands show it.
 func FormatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// addressList reads addresses with commas between them.
+// addressList splits a comma-separated list of addresses.
 func addressList(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// checkAddresses refuses text that cannot be an address: a start would wait for it for ever. A node that has no port for clients names port 0.
-func checkAddresses(directive string, list []string, leastPort uint64) error {
+// checkAddresses rejects text that cannot be an address, since startup would wait for it forever. A node that has no client port uses port 0.
+func checkAddresses(directive string, list []string, portMin uint64) error {
 	for _, address := range list {
 		host, port, err := net.SplitHostPort(address)
-		if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n < leastPort || !isHost(host) {
+		if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n < portMin || !isHost(host) {
 			return fmt.Errorf("%s: %q is not host:port", directive, address)
 		}
 	}
 	return nil
 }
 
-// isHost tells whether a text may be a host name or an IP address, perhaps with a zone. Other text would spoil a list, a line of a file or a reply.
+// isHost reports whether text may be a host name or an IP address, possibly with a zone. Other text would corrupt a list, a line of a file or a reply.
 func isHost(text string) bool { return text != "" && isWord(text) && !strings.Contains(text, ",") }

@@ -13,23 +13,22 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// Alarms that the log keeps, as in etcd: all members act on the fault of one.
+// Alarms that are stored in the log, as in etcd: all members react to the problem of one.
 const (
-	NoSpace = "NOSPACE" // its data are above its quota: growing writes are refused everywhere
-	Corrupt = "CORRUPT" // its content differs from that of the others
-	Foreign = "FOREIGN" // another cluster takes it for one of its members: see foreign.go
+	NoSpace = "NOSPACE" // the member's data exceed its quota: all members refuse writes that need more space
+	Corrupt = "CORRUPT" // the member's content differs from that of the others
+	Foreign = "FOREIGN" // another group considers the node one of its members: see foreign.go
 )
 
-// Alarms that the log does not keep. Most of them are raised where the log cannot be written: without a quorum, or on a full disk. Each member tells the others its own
-// alarms in RAFT HELLO, and finds out by itself which members are missing. So every member knows of all alarms. An alarm of this kind ends when its reason does.
+// Alarms that are not stored in the log. Most of them are raised when the log cannot be written: without a quorum, or on a full disk. Each member reports its own alarms to the others in RAFT HELLO, and detects by itself which members are missing. So every member knows all alarms. Such an alarm is cleared when its cause goes away.
 const (
 	LowDisk  = "LOWDISK"  // a member's disk will soon be full
 	Slots    = "SLOTS"    // some slots of a cluster of shards are not served
-	FullDisk = "FULLDISK" // it is full but for the reserve
-	NoMemory = "NOMEMORY" // a member refuses growing writes by maxmemory
+	FullDisk = "FULLDISK" // a member's disk is full except for the reserve
+	NoMemory = "NOMEMORY" // a member refuses writes that need more space because of maxmemory
 
 	lost        = "LOST"        // a member does not answer
-	certificate = "CERTIFICATE" // this node and a member, or a stranger at Raft's port, do not accept each other's certificates
+	certificate = "CERTIFICATE" // this node and a member, or an unknown host at Raft's port, do not accept each other's certificates
 	slowLink    = "SLOWLINK"    // the round trip to a member is too long for Raft's timing
 )
 
@@ -41,8 +40,8 @@ func (g *Group) SetAlarm(name string, node uint64, raised bool) error {
 	return g.Await(alarmRequest(name, node, raised)...)
 }
 
-// SetAlarmSoon is SetAlarm without waiting. Nobody learns of a request that is lost.
-func (g *Group) SetAlarmSoon(name string, node uint64, raised bool) {
+// SetAlarmAsync is SetAlarm without waiting. A lost request is not reported.
+func (g *Group) SetAlarmAsync(name string, node uint64, raised bool) {
 	g.Submit(alarmRequest(name, node, raised), nil)
 }
 
@@ -67,12 +66,12 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 		list = append(list, alarm.Alarm{Name: a.Name, Node: a.Node, Reason: reason})
 	}
 	own, members := g.replica.ID(), g.Members()
-	list = append(list, of(own, g.Faults())...)
-	list = append(list, of(own, g.apart(members))...)
-	list = append(list, g.strangers(members)...)
+	list = append(list, withNode(own, g.LocalAlarms())...)
+	list = append(list, withNode(own, g.splitGroupAlarms(members))...)
+	list = append(list, g.unknownHostAlarms(members)...)
 	for _, m := range members {
 		if m.Node != own {
-			list = append(list, of(m.Node, g.alarmsOf(m))...)
+			list = append(list, withNode(m.Node, g.alarmsOf(m))...)
 		}
 		for i := range list {
 			if list[i].Node == m.Node {
@@ -83,8 +82,8 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 	return alarm.Sort(list)
 }
 
-// of returns a copy of the alarms in which a node is the member that has them.
-func of(node uint64, list []alarm.Alarm) []alarm.Alarm {
+// withNode returns a copy of the alarms with their Node set to node.
+func withNode(node uint64, list []alarm.Alarm) []alarm.Alarm {
 	list = slices.Clone(list)
 	for i := range list {
 		list[i].Node = node
@@ -92,71 +91,70 @@ func of(node uint64, list []alarm.Alarm) []alarm.Alarm {
 	return list
 }
 
-// alarmsOf lists the alarms of another member: those that it has told, or that it does not answer.
+// alarmsOf lists the alarms of another member: those that it reported, or one that says that it does not answer.
 func (g *Group) alarmsOf(m Member) []alarm.Alarm {
-	h, fresh := g.News(m.Node)
+	h, fresh := g.RecentStatus(m.Node)
 	silence := g.Silence(m.Node)
 	g.mu.Lock()
 	err := g.failed[m.Client]
 	g.mu.Unlock()
 	if fresh {
-		err = nil // it has moved, and was heard from its new address
+		err = nil // the member has moved, and answered from its new address
 	}
 	switch {
-	case isCertificate(err):
+	case isCertificateError(err):
 		return []alarm.Alarm{{Name: certificate, Reason: oneLine(err.Error())}}
 	case err == errForeign:
 		return []alarm.Alarm{{Name: Foreign, Reason: err.Error()}}
 	case silence < lostAfter:
-		return slices.Concat(h.Faults, g.Origin.Timing.slow(h.Trip()))
+		return slices.Concat(h.Alarms, g.Origin.Timing.slowLinkAlarms(h.RoundTrip()))
 	case err == nil:
 		err = errors.New("nobody knows where it is")
 	}
 	return []alarm.Alarm{{Name: lost, Reason: "this member does not answer: " + oneLine(err.Error())}}
 }
 
-// triesEvery is somewhat longer than the time after which a member tries again when its certificate was refused.
-const triesEvery = 10 * time.Second
+// certificateRetryInterval is somewhat longer than the time after which a member retries when its certificate was refused.
+const certificateRetryInterval = 10 * time.Second
 
-// strangers are alarms about hosts whose certificates Raft's port refused. A member that does not answer now may be at such a host, and has an alarm of its own.
-func (g *Group) strangers(members []Member) (list []alarm.Alarm) {
+// unknownHostAlarms returns alarms about hosts whose certificates Raft's port refused. It skips hosts where a member that does not answer may be, since that member has an alarm of its own.
+func (g *Group) unknownHostAlarms(members []Member) (list []alarm.Alarm) {
 	for _, r := range g.replica.Refusals() {
-		if !slices.ContainsFunc(members, func(m Member) bool { return g.mayBeAt(&m, r.Host) || g.isBack(&m, r) }) {
+		if !slices.ContainsFunc(members, func(m Member) bool { return g.mayBeAt(&m, r.Host) || g.hasValidCertificateAgain(&m, r) }) {
 			list = append(list, alarm.Alarm{Name: certificate, Member: r.Host, Reason: oneLine(r.Reason)})
 		}
 	}
 	return list
 }
 
-// mayBeAt tells whether a member that does not answer now may be at a host. A member that is known by a name may be at any host.
+// mayBeAt reports whether a member that does not answer now may be at a host. A member that is known by a host name may be at any host.
 func (g *Group) mayBeAt(m *Member, host string) bool {
 	at, _, _ := net.SplitHostPort(m.Raft)
 	if net.ParseIP(at) != nil && at != host || m.Node == g.replica.ID() {
 		return false
 	}
-	h, heard := g.Last(m.Node)
-	return !heard || h.Age > 2*roundEvery
+	h, known := g.LastStatus(m.Node)
+	return !known || h.Age > 2*roundInterval
 }
 
-// isBack tells whether a refused host is that of a member which has a good certificate now. It need not have tried Raft's port again: a follower only talks to the leader.
-func (g *Group) isBack(m *Member, r replica.Refusal) bool {
+// hasValidCertificateAgain reports whether a refused host belongs to a member that has a valid certificate now. The member need not have retried Raft's port, since a follower only talks to the leader.
+func (g *Group) hasValidCertificateAgain(m *Member, r replica.Refusal) bool {
 	at, _, _ := net.SplitHostPort(m.Raft)
-	h, heard := g.Last(m.Node)
-	return at == r.Host && m.Node != g.replica.ID() && heard && r.Age > triesEvery && h.Age < r.Age
+	h, known := g.LastStatus(m.Node)
+	return at == r.Host && m.Node != g.replica.ID() && known && r.Age > certificateRetryInterval && h.Age < r.Age
 }
 
-// QuorumHasRoom tells whether the voters whose disks are not full are a quorum. One full disk stops only the clients of its node: the others go on, and that member ends when its
-// disk has nothing left. If the same happened to most voters, the group would end.
-func (g *Group) QuorumHasRoom() bool {
+// QuorumHasDiskSpace reports whether the voters whose disks are not full are a quorum. One full disk stops only the clients of its node: the others continue, and that member exits when its disk has no space left. If the same happened to a majority of the voters, the group would stop.
+func (g *Group) QuorumHasDiskSpace() bool {
 	voters := g.replica.Membership().Voters
 	full := 0
 	for _, voter := range voters {
-		faults := g.Faults()
+		alarms := g.LocalAlarms()
 		if voter != g.replica.ID() {
-			h, _ := g.Last(voter) // a member that was full when it was last heard may have ended because of it
-			faults = h.Faults
+			h, _ := g.LastStatus(voter) // a member whose disk was full at its last answer may have exited because of that
+			alarms = h.Alarms
 		}
-		if slices.ContainsFunc(faults, func(a alarm.Alarm) bool { return a.Name == FullDisk }) {
+		if slices.ContainsFunc(alarms, func(a alarm.Alarm) bool { return a.Name == FullDisk }) {
 			full++
 		}
 	}
@@ -173,20 +171,19 @@ func (g *Group) Corrupted() (list []uint64) {
 	return list
 }
 
-// raiseCorrupt raises the alarm for each node that a comparison has named, if this node leads. It raises it again if it was disarmed and nothing was mended. It logs the nodes
-// when they have changed; said holds those that were logged last.
-func (g *Group) raiseCorrupt(f finding, said *[]uint64, more ...any) {
-	for _, node := range f.differ {
-		if g.Leads() && !slices.Contains(g.machine.Alarms(), sm.Alarm{Name: Corrupt, Node: node}) {
-			g.SetAlarmSoon(Corrupt, node, true)
+// raiseCorrupt raises the alarm for each node that a comparison found to differ, if this node is the leader. It raises the alarm again if it was disarmed without a fix. It logs the nodes when the list changes; logged holds the list that was logged last.
+func (g *Group) raiseCorrupt(f comparison, logged *[]uint64, more ...any) {
+	for _, node := range f.divergent {
+		if g.IsLeader() && !slices.Contains(g.machine.Alarms(), sm.Alarm{Name: Corrupt, Node: node}) {
+			g.SetAlarmAsync(Corrupt, node, true)
 		}
 	}
-	if slices.Equal(*said, f.differ) {
+	if slices.Equal(*logged, f.divergent) {
 		return
 	}
-	*said = f.differ
+	*logged = f.divergent
 	g.Log.Error("CORRUPT: members differ in what they hold at the same revision; replace the members named here by new nodes with empty directories",
-		append([]any{"nodes", strings.Join(FormatIDs(f.differ), " "), "revision", f.revision, "hashes", f.text()}, more...)...)
+		append([]any{"nodes", strings.Join(FormatIDs(f.divergent), " "), "revision", f.revision, "hashes", f.text()}, more...)...)
 }
 
 // FormatIDs is FormatID for a list.

@@ -5,18 +5,16 @@ import (
 	"time"
 )
 
-// slewPerSecond is how far log time is moved towards wall time in a second. That is too little to matter for a deadline, and still corrects an
-// error of an hour in six weeks.
+// slewPerSecond is how far log time is moved toward wall time per second. That is too little to matter for a deadline, and still corrects an error of an hour in six weeks.
 const slewPerSecond = int64(time.Millisecond)
 
-// Clock is this node's estimate of log time: what the log said last, and monotonic time since. The wall clock is read when the process starts, and then only followed slowly, so
-// a clock that jumps neither ends a key early nor brings one back. Any goroutine may use it.
+// Clock is this node's estimate of log time: the last time seen in the log, plus the monotonic time since then. The wall clock is read at startup, and afterwards the estimate only slews toward it. So a wall clock that jumps neither expires a key early nor brings one back. Any goroutine may use it.
 type Clock struct {
 	Wall func() time.Time // this machine's wall clock
 
-	start  time.Time    // its monotonic part counts
-	live   atomic.Bool  // the estimate goes on from a group at work, and not from what was on disk at the start
-	offset atomic.Int64 // nanoseconds: estimate = monotonic + offset. Invariant: it moves back more slowly than time goes on
+	start  time.Time    // only its monotonic reading is used
+	live   atomic.Bool  // the estimate continues from a running group, not from the time that was on disk at startup
+	offset atomic.Int64 // nanoseconds: estimate = monotonic + offset. Invariant: it decreases more slowly than time advances
 }
 
 // NewClock returns a clock that starts now. A nil wall is time.Now.
@@ -40,10 +38,10 @@ func (c *Clock) Estimate() int64 { return c.Nanos() / int64(time.Millisecond) }
 func (c *Clock) Nanos() int64 { return c.Mono() + c.offset.Load() }
 
 // Observe takes log time from an applied entry, in milliseconds. It moves the estimate forward only.
-func (c *Clock) Observe(logTime int64) { c.push(logTime * int64(time.Millisecond)) }
+func (c *Clock) Observe(logTime int64) { c.advanceTo(logTime * int64(time.Millisecond)) }
 
-// push moves the estimate forward to a time in nanoseconds.
-func (c *Clock) push(to int64) {
+// advanceTo moves the estimate forward to a time in nanoseconds.
+func (c *Clock) advanceTo(to int64) {
 	atLeast := to - c.Mono()
 	for {
 		old := c.offset.Load()
@@ -53,7 +51,7 @@ func (c *Clock) push(to int64) {
 	}
 }
 
-// slew moves the estimate towards wall time by what the time since the last call allows.
+// slew moves the estimate toward wall time, by as much as the time since the last call allows.
 func (c *Clock) slew(wall time.Time, since time.Duration) {
 	allowed := int64(since.Seconds() * float64(slewPerSecond))
 	gap := wall.UnixNano() - c.Nanos()

@@ -10,21 +10,20 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// milestonesTold is how many milestones a Hello carries. Members that apply side by side are a few hundred revisions apart.
-const milestonesTold = 16
+// milestonesPerHello is how many milestones a Hello carries. Members that keep up with the log are a few hundred revisions apart.
+const milestonesPerHello = 16
 
-// finding is the result of comparing what members hold.
-type finding struct {
-	revision uint64            // at which they were compared; 0 if they could not be
-	hashes   map[uint64]uint64 // by node, at revision
-	differ   []uint64          // nodes that differ from the majority of hashes; all nodes, if there is no majority
+// comparison is the result of comparing the members' data.
+type comparison struct {
+	revision  uint64            // at which they were compared; 0 if they could not be
+	hashes    map[uint64]uint64 // by node, at revision
+	divergent []uint64          // nodes that differ from the majority of hashes; all nodes, if there is no majority
 }
 
-// compareHashes compares the members at one revision: the one for which the most nodes told a hash, and of several such revisions the newest. The
-// milestones of a node have ascending revisions.
-func compareHashes(told map[uint64][]mvcc.Milestone) (f finding) {
+// compareHashes compares the members at one revision: the newest of those for which the most nodes reported a hash. The milestones of a node have ascending revisions.
+func compareHashes(reported map[uint64][]mvcc.Milestone) (f comparison) {
 	at := map[uint64]map[uint64]uint64{}
-	for node, list := range told {
+	for node, list := range reported {
 		for _, m := range list {
 			if at[m.Revision] == nil {
 				at[m.Revision] = map[uint64]uint64{}
@@ -38,7 +37,7 @@ func compareHashes(told map[uint64][]mvcc.Milestone) (f finding) {
 		}
 	}
 	if len(f.hashes) < 2 {
-		return finding{}
+		return comparison{}
 	}
 	votes := map[uint64]int{}
 	for _, hash := range f.hashes {
@@ -46,14 +45,14 @@ func compareHashes(told map[uint64][]mvcc.Milestone) (f finding) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(f.hashes)) {
 		if len(votes) > 1 && votes[f.hashes[node]] <= len(f.hashes)/2 {
-			f.differ = append(f.differ, node)
+			f.divergent = append(f.divergent, node)
 		}
 	}
 	return f
 }
 
 // text lists the hashes by node.
-func (f finding) text() string {
+func (f comparison) text() string {
 	hashes := make([]string, 0, len(f.hashes))
 	for _, node := range slices.Sorted(maps.Keys(f.hashes)) {
 		hashes = append(hashes, FormatID(node)+"="+FormatID(f.hashes[node]))
@@ -61,25 +60,24 @@ func (f finding) text() string {
 	return strings.Join(hashes, " ")
 }
 
-// compare compares this node's chain hashes with those that the others told in the last round. It names no node before all of them can be compared, since two that differ need
-// a third to decide.
+// compare compares this node's chain hashes with those that the others reported in the last round. It blames no node until all of them can be compared, since two that differ need a third to decide.
 func (g *Group) compare() {
 	own := g.milestones()
 	if len(own) == 0 {
 		return
 	}
-	told := map[uint64][]mvcc.Milestone{g.replica.ID(): own}
+	reported := map[uint64][]mvcc.Milestone{g.replica.ID(): own}
 	for _, m := range g.Members() {
-		if h, ok := g.News(m.Node); ok && len(h.Hashes) > 0 && m.Node != g.replica.ID() {
-			told[m.Node] = h.Hashes
+		if h, ok := g.RecentStatus(m.Node); ok && len(h.Hashes) > 0 && m.Node != g.replica.ID() {
+			reported[m.Node] = h.Hashes
 		}
 	}
-	if f := compareHashes(told); len(f.hashes) == len(told) && len(f.differ) > 0 {
-		g.raiseCorrupt(f, &g.differed)
+	if f := compareHashes(reported); len(f.hashes) == len(reported) && len(f.divergent) > 0 {
+		g.raiseCorrupt(f, &g.lastDivergent)
 	}
 }
 
-// milestones returns all that this node has.
+// milestones returns all milestones of this node.
 func (g *Group) milestones() []mvcc.Milestone {
 	defer g.machine.RUnlock()
 	if !g.machine.RLock() {

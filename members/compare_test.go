@@ -8,7 +8,7 @@ import (
 )
 
 func TestCompareHashes(t *testing.T) {
-	type told = map[uint64][]mvcc.Milestone
+	type reported = map[uint64][]mvcc.Milestone
 	at := func(pairs ...uint64) (list []mvcc.Milestone) {
 		for i := 0; i < len(pairs); i += 2 {
 			list = append(list, mvcc.Milestone{Revision: pairs[i], Chain: pairs[i+1]})
@@ -17,22 +17,22 @@ func TestCompareHashes(t *testing.T) {
 	}
 	for _, c := range []struct {
 		what     string
-		told     told
+		reported reported
 		revision uint64
 		differ   []uint64
 	}{
-		{"alone", told{1: at(5, 50)}, 0, nil},
-		{"no revision in common", told{1: at(5, 50), 2: at(6, 60)}, 0, nil},
-		{"equal", told{1: at(4, 40, 5, 50), 2: at(5, 50, 6, 60), 3: at(5, 50)}, 5, nil},
-		{"the newest counts", told{1: at(4, 40, 5, 50), 2: at(4, 40, 5, 50)}, 5, nil},
-		{"that which more have counts", told{1: at(4, 40, 5, 50), 2: at(4, 40, 5, 51), 3: at(4, 41)}, 4, []uint64{3}},
-		{"one of three", told{1: at(5, 51), 2: at(5, 50), 3: at(5, 50)}, 5, []uint64{1}},
-		{"two of five", told{1: at(5, 51), 2: at(5, 50), 3: at(5, 50), 4: at(5, 50), 5: at(5, 52)}, 5, []uint64{1, 5}},
-		{"two, and none to decide", told{7: at(5, 51), 2: at(5, 50)}, 5, []uint64{2, 7}},
-		{"three opinions", told{1: at(5, 51), 2: at(5, 50), 3: at(5, 52)}, 5, []uint64{1, 2, 3}},
+		{"alone", reported{1: at(5, 50)}, 0, nil},
+		{"no revision in common", reported{1: at(5, 50), 2: at(6, 60)}, 0, nil},
+		{"equal", reported{1: at(4, 40, 5, 50), 2: at(5, 50, 6, 60), 3: at(5, 50)}, 5, nil},
+		{"the newest counts", reported{1: at(4, 40, 5, 50), 2: at(4, 40, 5, 50)}, 5, nil},
+		{"that which more have counts", reported{1: at(4, 40, 5, 50), 2: at(4, 40, 5, 51), 3: at(4, 41)}, 4, []uint64{3}},
+		{"one of three", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 50)}, 5, []uint64{1}},
+		{"two of five", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 50), 4: at(5, 50), 5: at(5, 52)}, 5, []uint64{1, 5}},
+		{"two, and none to decide", reported{7: at(5, 51), 2: at(5, 50)}, 5, []uint64{2, 7}},
+		{"three opinions", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 52)}, 5, []uint64{1, 2, 3}},
 	} {
-		if got := compareHashes(c.told); got.revision != c.revision || !slices.Equal(got.differ, c.differ) {
-			t.Errorf("%s: at %d differ %v, want at %d %v", c.what, got.revision, got.differ, c.revision, c.differ)
+		if got := compareHashes(c.reported); got.revision != c.revision || !slices.Equal(got.divergent, c.differ) {
+			t.Errorf("%s: at %d differ %v, want at %d %v", c.what, got.revision, got.divergent, c.revision, c.differ)
 		}
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-// Dial connects to the client port of a member. It gives up when ctx ends.
+// Dial connects to the client port of a member. It gives up when ctx is done.
 func (g *Group) Dial(ctx context.Context, address string) (*client.Conn, error) {
 	return g.dial(ctx, g.Key(), address)
 }
 
-// dial logs in with the key of the members. Where there is none, or the other node does not know it yet, it logs in as masteruser.
+// dial authenticates with the members' key. If there is none, or the other node does not know it yet, it authenticates as masteruser.
 func (g *Group) dial(ctx context.Context, key, address string) (*client.Conn, error) {
 	view := g.Conf.View()
 	conn, err := dialPlain(ctx, view, address)
@@ -23,7 +23,7 @@ func (g *Group) dial(ctx context.Context, key, address string) (*client.Conn, er
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	c := client.Over(conn)
+	c := client.NewConn(conn)
 	if key != "" {
 		if _, err = c.Do(dialMax, "AUTH", g.User, key); err == nil {
 			return c, nil
@@ -45,7 +45,7 @@ func (g *Group) dial(ctx context.Context, key, address string) (*client.Conn, er
 	return c, nil
 }
 
-// dialPlain connects without a login, over TLS where members speak it.
+// dialPlain connects without authenticating, over TLS if members use it.
 func dialPlain(ctx context.Context, view *conf.View, address string) (net.Conn, error) {
 	config, err := tlsTo(view, address)
 	if err != nil {
@@ -59,8 +59,8 @@ func dialPlain(ctx context.Context, view *conf.View, address string) (net.Conn, 
 	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
 }
 
-// askHello sends RAFT HELLO to a client address, over a connection of its own. key may be "".
-func (g *Group) askHello(key, address string) (*Hello, error) {
+// requestHello sends RAFT HELLO to a client address over a new connection. key may be "".
+func (g *Group) requestHello(key, address string) (*Hello, error) {
 	c, err := g.dial(context.Background(), key, address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)

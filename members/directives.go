@@ -13,12 +13,12 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Directives of the whole cluster are in the log, and each node takes them over from there.
+// Directives that apply to the whole group are stored in the log, and each node adopts them from there.
 
 // errNoState is returned where this node's state is needed and cannot be read.
 var errNoState = errors.New("the state of this node is not open")
 
-// IsShared tells whether a directive holds for the whole cluster.
+// IsShared reports whether a directive applies to the whole group.
 func IsShared(d *conf.Directive) bool { return d.Scope == conf.Cluster && d.Meaning == conf.Active }
 
 // ValueBefore4 returns the value of a directive as releases before 0.4.0 know it. They would take a
@@ -34,7 +34,7 @@ func ValueBefore4(name, value string) string {
 	return value
 }
 
-// ConfigRequest returns the request that puts directives of the whole cluster into the log.
+// ConfigRequest returns the request that writes shared directives to the log.
 func ConfigRequest(pairs [][2]string) [][]byte {
 	args := [][]byte{[]byte(command.Configure)}
 	for _, p := range pairs {
@@ -43,7 +43,7 @@ func ConfigRequest(pairs [][2]string) [][]byte {
 	return args
 }
 
-// LoadDirectives brings this node's configuration and the log's together at a start: what was given to this process goes into the log, and the rest comes from there.
+// LoadDirectives reconciles this node's configuration with the log's at startup: values given to this process are written to the log, and the rest are adopted from it.
 func (g *Group) LoadDirectives() error {
 	logged := map[string]string{}
 	open := g.machine.AwaitRLock() // the leader may be sending a snapshot just now
@@ -75,12 +75,12 @@ func (g *Group) LoadDirectives() error {
 		return fmt.Errorf("directives kept in the log do not fit this version: %w", err)
 	}
 	if len(propose) > 0 {
-		if err := g.reachesData(); err != nil {
+		if err := g.checkDatabaseCount(); err != nil {
 			return err
 		}
 	}
-	if news := g.memoryNews(logged); len(news) > 0 {
-		g.Submit(ConfigRequest(news), nil) // the start does not wait for it
+	if updates := g.memoryUpdates(logged); len(updates) > 0 {
+		g.Submit(ConfigRequest(updates), nil) // startup does not wait for it
 	}
 	if len(propose) == 0 {
 		return nil
@@ -88,29 +88,28 @@ func (g *Group) LoadDirectives() error {
 	if err := g.Await(ConfigRequest(propose)...); err != nil {
 		return err
 	}
-	g.tellChanged(propose, logged)
+	g.logChanged(propose, logged)
 	return nil
 }
 
-// memoryNews returns what the log does not know yet of the members' memory: that of this node, and 0 for nodes that are no members any more. The member with the least memory
-// limits what one request may write.
-func (g *Group) memoryNews(logged map[string]string) (news [][2]string) {
-	own, has := keyspace.MemoryOf(g.replica.ID()), strconv.FormatInt(g.Memory, 10)
+// memoryUpdates returns what the log does not know yet about the members' memory: the size for this node, and 0 for nodes that are no longer members. The member with the least memory limits what one request may write.
+func (g *Group) memoryUpdates(logged map[string]string) (updates [][2]string) {
+	own, has := keyspace.MemberMemoryDirective(g.replica.ID()), strconv.FormatInt(g.Memory, 10)
 	if logged[own] != has {
-		news = append(news, [2]string{own, has})
+		updates = append(updates, [2]string{own, has})
 	}
 	members := g.replica.Membership()
 	for _, name := range slices.Sorted(maps.Keys(logged)) {
-		node, ok := keyspace.MemoryNode(name)
+		node, ok := keyspace.ParseMemberMemoryDirective(name)
 		if _, is := members.Role(node); ok && !is && name != own && logged[name] != "0" {
-			news = append(news, [2]string{name, "0"})
+			updates = append(updates, [2]string{name, "0"})
 		}
 	}
-	return news
+	return updates
 }
 
-// tellChanged warns of directives that this start has changed on all members. The first directives of a new cluster are no change.
-func (g *Group) tellChanged(changed [][2]string, before map[string]string) {
+// logChanged warns about directives that this startup has changed on all members. The initial directives of a new group do not count as changes.
+func (g *Group) logChanged(changed [][2]string, before map[string]string) {
 	defaults := conf.Default().View()
 	for _, p := range changed {
 		was, known := before[p[0]]
@@ -123,28 +122,28 @@ func (g *Group) tellChanged(changed [][2]string, before map[string]string) {
 	}
 }
 
-// reachesData refuses to lower the number of databases if one beyond the new number has keys, as Redis does.
-func (g *Group) reachesData() error {
+// checkDatabaseCount refuses to lower the number of databases if a database beyond the new number has keys, as Redis does.
+func (g *Group) checkDatabaseCount() error {
 	defer g.machine.RUnlock()
 	if !g.machine.AwaitRLock() {
 		return errNoState
 	}
-	least, space := g.Conf.Int("databases"), g.machine.Space()
-	if least >= int64(space.Databases) {
+	count, space := g.Conf.Int("databases"), g.machine.Space()
+	if count >= int64(space.Databases) {
 		return nil
 	}
 	for _, db := range space.Store.View().Databases() {
 		view := g.machine.View(db.Database, g.Clock.Estimate(), false)
-		if int64(db.Database) >= least && view.Len() > 0 {
+		if int64(db.Database) >= count && view.Len() > 0 {
 			return fmt.Errorf("Data file was created with a Redis server configured to handle more than %d databases: number %d has keys; start without databases to keep the cluster's %d",
-				least, db.Database, space.Databases)
+				count, db.Database, space.Databases)
 		}
 	}
 	return nil
 }
 
-// FollowDirectives takes over what another node has changed of the directives of the whole cluster.
-func (g *Group) FollowDirectives() {
+// SyncDirectives adopts the changes that other nodes have made to shared directives.
+func (g *Group) SyncDirectives() {
 	var logged [][2]string
 	if g.machine.RLock() {
 		logged = g.machine.Space().Config()
@@ -162,9 +161,8 @@ func (g *Group) FollowDirectives() {
 	}
 }
 
-// yield takes over the cluster's limits of memory and Raft's timing, whatever this node was given. The same file or template starts the first member and one that joins years
-// later, when an operator has changed them. It does the same for the directives that releases before 0.4.0 accepted and did not log.
-func (g *Group) yield(logged [][2]string) error {
+// adoptGroupSettings adopts the group's memory limits and Raft timing, whatever this node was given. The same file or template may start the first member and one that joins years later, after an operator has changed these values. It does the same for the directives that releases before 0.4.0 accepted but did not log.
+func (g *Group) adoptGroupSettings(logged [][2]string) error {
 	view, defaults := g.Conf.View(), conf.Default().View()
 	var adopt [][2]string
 	for _, name := range []string{
@@ -189,8 +187,8 @@ func (g *Group) yield(logged [][2]string) error {
 	return g.Conf.Adopt(adopt)
 }
 
-// agree refuses directives of the whole cluster that were given to this node with other values than the cluster's. The error says which ones to give.
-func agree(view *conf.View, logged [][2]string) error {
+// checkDirectivesMatch rejects shared directives that were given to this node with values that differ from the group's. The error says which values to give.
+func checkDirectivesMatch(view *conf.View, logged [][2]string) error {
 	values := map[string]string{}
 	for _, p := range logged {
 		values[p[0]] = p[1]

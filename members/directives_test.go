@@ -9,18 +9,18 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// TestAgree: a node that was given other values of directives of the whole cluster than the cluster has is told which ones to give.
-func TestAgree(t *testing.T) {
+// TestCheckDirectivesMatch checks that a node whose shared directives differ from the group's is told which values to use.
+func TestCheckDirectivesMatch(t *testing.T) {
 	for _, c := range []struct {
 		options string
 		cluster [][2]string
-		want    string // "" is no refusal
+		want    string // "" means no error
 	}{
 		{"", nil, ""},
 		{"", [][2]string{{"databases", "32"}}, ""},
 		{"--databases 16", [][2]string{{"databases", "32"}}, ""}, // the default looks as if nothing was given
 		{"--databases 32", [][2]string{{"databases", "32"}}, ""},
-		{"--timeout 7", nil, ""}, // is the node's own
+		{"--timeout 7", nil, ""}, // not a shared directive
 		{"--databases 20", [][2]string{{"databases", "32"}}, `cannot join: databases is "20" here and "32" in the cluster; ` +
 			"start this node with --databases 32, or without, since it takes over what the cluster has; a restart of any member with the other value changes it for all"},
 		{"--databases 32", nil, `cannot join: databases is "32" here and "16" in the cluster; start this node with --databases 16, `},
@@ -33,7 +33,7 @@ func TestAgree(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		if err := agree(set.View(), c.cluster); err != nil {
+		if err := checkDirectivesMatch(set.View(), c.cluster); err != nil {
 			got = err.Error()
 		}
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
@@ -42,7 +42,7 @@ func TestAgree(t *testing.T) {
 	}
 }
 
-// TestStartWithoutState: a start that finds no state says so.
+// TestStartWithoutState checks that a startup that finds no state reports that.
 func TestStartWithoutState(t *testing.T) {
 	g := New(Options{Conf: conf.Default()})
 	g.machine = sm.New(sm.Options{})

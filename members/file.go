@@ -14,8 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// The file MEMBERS in the data directory says where the members were when this node last heard of them. The log counts for more. The file is for a node whose log does not
-// reach that far yet, or whose members have moved. It is text:
+// The file MEMBERS in the data directory has the last addresses of the members that this node knew. The log takes precedence. The file helps a node whose log does not reach that far yet, or whose members have moved. It is text:
 //
 //	redoubt-members 1
 //	cluster 1231432184092834
@@ -30,7 +29,7 @@ type membersFile struct {
 	seed    uint64
 	voter   bool
 	members []sm.Member
-	timing  Timing // in milliseconds; zero in files of the first versions, which skip that line
+	timing  Timing // stored in milliseconds; zero in files of early versions, which ignore that line
 }
 
 // readMembersFile returns nil if there is no such file.
@@ -57,7 +56,7 @@ func readMembersFile(dir string) (*membersFile, error) {
 	if _, err := fmt.Fscanf(in, "cluster %d\nseed %d\nwants %s\n", &f.cluster, &f.seed, &wants); err != nil {
 		return nil, damaged
 	}
-	f.voter = wants != youLearner
+	f.voter = wants != roleLearner
 	for {
 		var m sm.Member
 		line, err := in.ReadString('\n')
@@ -76,9 +75,9 @@ func readMembersFile(dir string) (*membersFile, error) {
 }
 
 func (f *membersFile) write(dir string) error {
-	wants := youVoter
+	wants := roleVoter
 	if !f.voter {
-		wants = youLearner
+		wants = roleLearner
 	}
 	text := fmt.Appendf(nil, "redoubt-members %d\ncluster %d\nseed %d\nwants %s\n", membersFileFormat, f.cluster, f.seed, wants)
 	for _, m := range f.members {
@@ -89,14 +88,14 @@ func (f *membersFile) write(dir string) error {
 	if f.timing.Heartbeat > 0 {
 		text = fmt.Appendf(text, "timing %d %d\n", f.timing.Heartbeat.Milliseconds(), f.timing.Election.Milliseconds())
 	}
-	return datadir.WriteWhole(filepath.Join(dir, datadir.Members), text)
+	return datadir.WriteAtomic(filepath.Join(dir, datadir.Members), text)
 }
 
 // writeFile keeps MEMBERS up to date once there is more than one member.
 func (g *Group) writeFile() {
 	list := g.machine.Members()
 	now := timingOf(g.Conf.View())
-	if len(list) < 2 || slices.Equal(list, g.written.members) && now == g.written.timing {
+	if len(list) < 2 || slices.Equal(list, g.writtenFile.members) && now == g.writtenFile.timing {
 		return
 	}
 	seed, ok := g.machine.Seed()
@@ -108,5 +107,5 @@ func (g *Group) writeFile() {
 		g.Log.Warn("The file MEMBERS, with the addresses of the members, was not written", "err", err)
 		return
 	}
-	g.written = f
+	g.writtenFile = f
 }

@@ -6,32 +6,29 @@ import (
 	"github.com/redoubt-db/redoubt/members/alarm"
 )
 
-// A member whose disk was lost may be started again by the command that once formed the cluster. It then forms another one:
+// A member whose disk was lost may be restarted with the command that once formed the group. It then forms a second group:
 //
 //	redoubt --port 7001 --dir node1      # with node1 emptied; 7002 and 7003 are still there
 //
-// It cannot know of the others, and clients would write to it what the others never get. But the others know its address. They find a node of another cluster there, raise
-// the alarm FOREIGN, and tell the node which member they expected. The node raises FOREIGN too, if it has just formed a cluster of one, and refuses growing writes until an
-// operator has decided.
+// The node cannot know about the others, and clients would write data to it that the others never get. But the others know its address. They find a node of another group there, raise the alarm FOREIGN, and tell the node which member they expected. If the node has just formed a group of one, it raises FOREIGN too, and refuses writes that need more space until an operator has decided.
 //
-// A node that was put there on purpose, such as a restored backup, raises nothing: its directory is not new.
+// A node that was put there on purpose, such as a restored backup, raises nothing, because its directory is not new.
 
 var errForeign = errors.New("a node of another cluster answers at this member's address: if the member lost its disk, start it with an empty directory and --join; if it is gone for good, RAFT REMOVE it")
 
-// ClaimedReason is what clients of such a node are told.
+// ClaimedReason is the explanation that clients of such a node get.
 const ClaimedReason = "members of another cluster take this node for one of theirs: if it lost its disk, start it with an empty directory and --join; " +
 	"else RAFT REMOVE that member there, and RAFT ALARM DISARM FOREIGN here"
 
-// Founds tells whether this start has formed a cluster of one in an empty directory. The others may ask before the first entry of the log
-// has made this node a member.
-func (g *Group) Founds() bool {
+// FormedNewGroup reports whether this process has formed a group of one in an empty directory. Other nodes may connect before the first log entry has made this node a member.
+func (g *Group) FormedNewGroup() bool {
 	m := g.replica.Membership()
 	return g.Origin.Fresh && g.Origin.Cluster == 0 && len(m.Voters)+len(m.Learners) <= 1
 }
 
-// claim is called when a member of another cluster, which is reached at a client address, expects a member of its own here.
-func (g *Group) claim(by string) {
-	if !g.Founds() {
+// handleForeignClaim is called when a member of another group expects one of its own members here. by is that member's client address.
+func (g *Group) handleForeignClaim(by string) {
+	if !g.FormedNewGroup() {
 		return
 	}
 	g.mu.Lock()
@@ -47,18 +44,18 @@ func (g *Group) claim(by string) {
 	}
 }
 
-// AdmitClaim raises the alarm for a claim that came before anything could be written.
-func (g *Group) AdmitClaim() {
+// RaisePendingForeignAlarm raises the alarm for a claim that arrived before the log could be written.
+func (g *Group) RaisePendingForeignAlarm() {
 	g.mu.Lock()
 	claimed := g.claimed
 	g.mu.Unlock()
 	if claimed {
-		_ = g.Await(alarmRequest(Foreign, g.replica.ID(), true)...) // a node alone that cannot write refuses writes anyway
+		_ = g.Await(alarmRequest(Foreign, g.replica.ID(), true)...) // a single node that cannot write the log refuses writes anyway
 	}
 }
 
-// expected returns the member that the log has at a client address, or 0.
-func (g *Group) expected(address string) uint64 {
+// memberAt returns the member that the log has at a client address, or 0.
+func (g *Group) memberAt(address string) uint64 {
 	membership := g.replica.Membership()
 	for _, m := range g.machine.Members() {
 		if _, ok := membership.Role(m.Node); ok && m.Client == address {
@@ -68,9 +65,8 @@ func (g *Group) expected(address string) uint64 {
 	return 0
 }
 
-// apart returns an alarm if this node is a cluster of one, and its initial-cluster names a node of another cluster. That happens when the directive is added after a first start,
-// such as the one that installing the package makes.
-func (g *Group) apart(members []Member) []alarm.Alarm {
+// splitGroupAlarms returns an alarm if this node is a group of one and its initial-cluster names a node of another group. That happens when the directive is added after a first start, such as the one that installing the package triggers.
+func (g *Group) splitGroupAlarms(members []Member) []alarm.Alarm {
 	if len(members) != 1 {
 		return nil
 	}

@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// TestForming judges what the nodes of initial-cluster say.
+// TestForming checks how the answers of the nodes of initial-cluster are evaluated.
 func TestForming(t *testing.T) {
 	says := func(run string, addresses ...string) *Hello {
-		f := forming{own: addresses[0], run: run, there: addresses[1:]}
+		f := formationRound{own: addresses[0], run: run, answered: addresses[1:]}
 		return f.hello()
 	}
 	for _, c := range []struct {
@@ -30,22 +30,22 @@ func TestForming(t *testing.T) {
 		{"found by its answer", []*Hello{says("1", "a:1")}, false, "", true},
 		{"of the first version", []*Hello{{State: stateForming}}, true, "", false},
 	} {
-		f := forming{own: "a:1", run: "1", self: c.self}
+		f := formationRound{own: "a:1", run: "1", foundSelf: c.self}
 		for i, h := range c.answers {
 			var err error
 			if h == nil {
 				err = io.EOF
 			}
-			if err := f.hear("x"+strconv.Itoa(i), h, err); err != nil {
+			if err := f.addAnswer("x"+strconv.Itoa(i), h, err); err != nil {
 				t.Errorf("%s: %v", c.name, err)
 			}
 		}
-		if got, first := f.missing(), f.first([]string{"x0"}, func(string) bool { return false }); got != c.missing || first != c.first {
+		if got, first := f.missing(), f.isFounder([]string{"x0"}, func(string) bool { return false }); got != c.missing || first != c.first {
 			t.Errorf("%s: missing %q, forms the cluster: %v; want %q, %v", c.name, got, first, c.missing, c.first)
 		}
 	}
-	f := forming{own: "a:1", run: "1"}
-	if err := f.hear("x", says("2", "a:1"), nil); err == nil || !strings.Contains(err.Error(), "cluster-announce-ip") {
+	f := formationRound{own: "a:1", run: "1"}
+	if err := f.addAnswer("x", says("2", "a:1"), nil); err == nil || !strings.Contains(err.Error(), "cluster-announce-ip") {
 		t.Errorf("two nodes have one address: %v", err)
 	}
 }

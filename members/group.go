@@ -1,38 +1,31 @@
-// Package members forms the group of nodes that share one log, and keeps its members acquainted.
+// Package members forms the group of nodes that share one log, and keeps its members informed about each other.
 //
-// Raft replicates the log, but it needs to be told who the members are and where they are reached. This package finds that out, and puts it into the log. It knows
-// nothing of clients and sessions: the server gives it the functions in Options.
+// Raft replicates the log, but it has to be told who the members are and where they can be reached. This package finds that out, and writes it to the log. It knows nothing about clients and sessions: the server gives it the functions in Options.
 //
 // # How members talk
 //
-// Once a second each member sends RAFT HELLO to the client port of each other member, says where it is reached itself, and gets a Hello: what the other node is, how far it
-// has applied the log, what it suffers from, and which members it knows. Raft cannot do this, since it delivers nothing to a node whose address nobody knows. Addresses
-// come from three places, and all are asked: the log, what members said lately, and what the configuration or the file MEMBERS named at the start (places.go).
+// Once a second each member sends RAFT HELLO, with its own addresses, to the client port of every other member. The answer is a Hello: the other node's identity, how far it has applied the log, its alarms, and the members that it knows. Raft cannot do this, since it cannot deliver anything to a node whose address is unknown. Addresses come from three sources, and all are tried: the log, recent answers of members, and the configuration or the file MEMBERS at startup (discovery.go).
 //
 // # How a group forms
 //
-// Find decides, before anything is opened, how a node comes to its group:
+// Find decides, before anything is opened, how a node finds its group:
 //
-//   - The data directory belongs to a group: the node goes on in it.
-//   - --join names members: the node asks them for the group's id, and takes over its directives.
-//   - --initial-cluster names all first nodes: they wait for each other, and the node with the least address forms the group when all others say that they wait (forming.go).
-//   - Nothing is named: the node forms a group of its own. Members of another group that know its address may claim it, as a member that has lost its disk (foreign.go).
+//   - The data directory belongs to a group: the node resumes its membership.
+//   - --join names members: the node asks them for the group's id, and adopts the group's directives.
+//   - --initial-cluster names all initial nodes: they wait for each other, and the node with the lowest address forms the group when all others say that they are waiting (forming.go).
+//   - Nothing is named: the node forms a group of its own. Members of another group that know its address may claim it as a member that has lost its disk (foreign.go).
 //
 // # How a member joins, leaves and is replaced
 //
-// A node that joins asks each member to add it. It becomes a learner, which gets all data and does not vote. When an entry that it has proposed comes back to it through the
-// log, it has caught up, and makes itself a voter. Remove takes a member out for ever: its id never comes back, and its process ends. A new node at the address of a member
-// that is surely gone replaces that member (members.go).
+// A joining node asks each member to add it. It becomes a learner, which gets all data and does not vote. When an entry that it proposed comes back through the log, it has caught up, and promotes itself to voter. Remove removes a member permanently: its id is never reused, and its process exits. A new node at the address of a member that is certainly gone replaces that member (members.go).
 //
 // # What a leader does
 //
-// It makes log time go on behind an outage, and gives shared leases their full time again (leader.go, time.go). It hands the leadership over when it ends, or when its disk is
-// much slower than that of another voter.
+// It advances log time after an outage, and renews shared leases (leader.go, time.go). It transfers the leadership when it shuts down, or when its disk is much slower than another voter's.
 //
 // # What is compared
 //
-// Members tell each other chain hashes, which cover all that was written up to a revision (compare.go). The leader also compares the content itself, as it is in memory and on
-// disk now, one part of the keys after the other (content.go). A member that differs from the majority gets the alarm CORRUPT.
+// Members exchange chain hashes, which cover everything written up to a revision (compare.go). The leader also compares the content itself, as it is now in memory and on disk, one part of the keys at a time (content.go). A member that differs from the majority gets the alarm CORRUPT.
 package members
 
 import (
@@ -52,19 +45,19 @@ import (
 )
 
 const (
-	roundEvery     = time.Second            // between two rounds of questions to all members
-	roundEverySoon = 100 * time.Millisecond // while this node does not have its final role yet
-	knockEvery     = 100 * time.Millisecond // at addresses where nobody listens
-	dialMax        = time.Second            // for a connection to a member, and for its answer to a short question
+	roundInterval     = time.Second            // between two rounds of RAFT HELLO to all members
+	fastRoundInterval = 100 * time.Millisecond // while this node does not have its final role yet
+	probeInterval     = 100 * time.Millisecond // between connection attempts to addresses where nothing listens
+	dialMax           = time.Second            // for connecting to a member, and for its answer to a short request
 )
 
-// Fresh is the age up to which the last answer of a member counts.
-const Fresh = 3 * time.Second
+// StatusAgeMax is the age up to which the last answer of a member is considered current.
+const StatusAgeMax = 3 * time.Second
 
 // ChangeMax is how long one change of the membership may take.
 const ChangeMax = 5 * time.Second
 
-// Options are what a Group needs of the node around it. All functions may be called by any goroutine.
+// Options are what a Group needs from its node. All functions may be called by any goroutine.
 type Options struct {
 	Conf      *conf.Set
 	Log       *slog.Logger
@@ -77,130 +70,130 @@ type Options struct {
 	// Submit proposes a request. It calls done with the reply, unless done is nil. Await returns when the request is applied.
 	Submit func(request [][]byte, done func(reply []byte, failed bool))
 	Await  func(request ...[]byte) error
-	// Ready tells whether the log is replayed, so that requests can be proposed. Loading tells whether the start still goes on.
+	// Ready reports whether the log is replayed, so that requests can be proposed. Loading reports whether startup is still in progress.
 	Ready, Loading func() bool
-	// User and Key are the name and password by which members log in at each other's client ports. The password is "" while they have none.
+	// User and Key are the name and password with which members authenticate at each other's client ports. The password is "" while they have none.
 	User string
 	Key  func() string
 	// Listen opens the client port for other members, while a group forms and no client is served.
 	Listen func() ([]net.Listener, error)
-	// Admits tells whether the arguments of AUTH are those of a user. Without arguments it tells whether clients need no password.
-	Admits func(auth [][]byte) bool
-	// Faults lists the alarms that this node has by itself.
-	Faults func() []alarm.Alarm
-	// Followed returns one more than the revision to which compaction may go for clients that follow the log of changes here; 0 is any.
-	Followed func() uint64
-	// Asked is called after each round of questions to the members.
-	Asked func()
+	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it reports whether clients need no password.
+	Authenticate func(auth [][]byte) bool
+	// LocalAlarms lists this node's own alarms.
+	LocalAlarms func() []alarm.Alarm
+	// FeedCompactionLimit returns one more than the highest revision that may be compacted without affecting this node's change feed consumers; 0 means no limit.
+	FeedCompactionLimit func() uint64
+	// OnRound is called after each round of RAFT HELLO.
+	OnRound func()
 }
 
 // Group is this node's view of its group. Its methods may be called by any goroutine.
 type Group struct {
 	Options
 	Own    Addresses // of this node; set by Find
-	Origin Origin    // how this node comes to its group; set by Find
+	Origin Origin    // how this node finds its group; set by Find
 
 	// These are set by Start.
-	replica *replica.Replica
-	machine *sm.Machine
-	began   int64       // monotonic nanoseconds
-	running atomic.Bool // set when the fields above are
+	replica   *replica.Replica
+	machine   *sm.Machine
+	startedAt int64       // monotonic nanoseconds
+	running   atomic.Bool // true once the fields above are set
 
-	kick                  chan struct{}
-	life                  context.Context // ends with Stop, and with it all that a Group waits for
-	end                   context.CancelFunc
+	roundRequests         chan struct{}
+	ctx                   context.Context // canceled by Stop, which aborts everything that a Group waits for
+	cancel                context.CancelFunc
 	done                  sync.WaitGroup
 	board                 alarm.Board
 	announcing, promoting atomic.Bool
-	complaints            complaints
-	passes                atomic.Uint64 // see ContentPasses
+	loggedErrors          errorDeduper
+	contentPasses         atomic.Uint64 // see ContentPasses
 	slowDisk              slowDiskWatch
 
-	mu      sync.Mutex
-	heard   map[uint64]Heard
-	failed  map[string]error // why there was no answer from a client address in the last round
-	met     map[uint64]met
-	claimed bool  // see foreign.go
-	fresh   int64 // monotonic nanoseconds: when this node had last applied all that the leader had
-	catchUp struct {
-		applied uint64 // what the leader had ...
-		at      int64  // ... when it was asked; 0: there is nothing to catch up with
+	mu         sync.Mutex
+	peerStatus map[uint64]PeerStatus
+	failed     map[string]error // why there was no answer from a client address in the last round
+	lastHello  map[uint64]receivedHello
+	claimed    bool  // see foreign.go
+	caughtUpAt int64 // monotonic nanoseconds: when this node had last applied all that the leader had
+	catchUp    struct {
+		applied uint64 // the leader's applied index ...
+		at      int64  // ... at the time of this request; 0 if there is nothing to catch up with
 	}
 
 	// These belong to the goroutine of run.
-	conns    map[string]*client.Conn
-	written  membersFile // MEMBERS
-	differed []uint64    // the nodes that compare named last
+	conns         map[string]*client.Conn
+	writtenFile   membersFile // the last written content of the file MEMBERS
+	lastDivergent []uint64    // the divergent nodes that compare logged last
 }
 
 // New returns a Group that knows nothing yet. Find comes next, then Start.
 func New(o Options) *Group {
-	g := &Group{Options: o, kick: make(chan struct{}, 1), heard: map[uint64]Heard{}, met: map[uint64]met{}, conns: map[string]*client.Conn{}, failed: map[string]error{}, board: alarm.Board{Log: o.Log}}
-	g.life, g.end = context.WithCancel(context.Background())
+	g := &Group{Options: o, roundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{}, lastHello: map[uint64]receivedHello{}, conns: map[string]*client.Conn{}, failed: map[string]error{}, board: alarm.Board{Log: o.Log}}
+	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }
 
-// Start begins to ask the other members.
+// Start starts the rounds of RAFT HELLO.
 func (g *Group) Start(r *replica.Replica, m *sm.Machine) {
-	g.replica, g.machine, g.began = r, m, g.Clock.Mono()
+	g.replica, g.machine, g.startedAt = r, m, g.Clock.Mono()
 	g.running.Store(true)
-	g.Place(m.Members())
+	g.SetAddresses(m.Members())
 	g.done.Go(g.run)
 }
 
-// Running tells whether Start was called.
+// Running reports whether Start was called.
 func (g *Group) Running() bool { return g.running.Load() }
 
-// Stop ends the questions, and waits for them.
+// Stop stops the Group's goroutines, and waits for them.
 func (g *Group) Stop() {
-	g.end()
+	g.cancel()
 	g.done.Wait()
 }
 
-// Life returns a context that ends with Stop.
-func (g *Group) Life() context.Context { return g.life }
+// Context returns a context that Stop cancels.
+func (g *Group) Context() context.Context { return g.ctx }
 
-// Look asks for a round of questions now. It does not wait for it.
-func (g *Group) Look() {
+// RequestRound asks for an immediate round of RAFT HELLO. It does not wait for it.
+func (g *Group) RequestRound() {
 	select {
-	case g.kick <- struct{}{}:
+	case g.roundRequests <- struct{}{}:
 	default:
 	}
 }
 
 func (g *Group) run() {
-	timer, knock := time.NewTimer(0), time.NewTicker(knockEvery)
+	timer, probe := time.NewTimer(0), time.NewTicker(probeInterval)
 	defer timer.Stop()
-	defer knock.Stop()
+	defer probe.Stop()
 	for {
 		select {
 		case <-timer.C:
-		case <-knock.C:
-			if !g.opened() {
+		case <-probe.C:
+			if !g.probeClosedPorts() {
 				continue
 			}
-		case <-g.kick:
-		case <-g.life.Done():
+		case <-g.roundRequests:
+		case <-g.ctx.Done():
 			for _, c := range g.conns {
 				c.Close()
 			}
 			return
 		}
 		g.round()
-		g.Place(g.machine.Members())
+		g.SetAddresses(g.machine.Members())
 		g.compare()
 		g.Staleness()
-		g.board.Show(g.Alarms())
-		g.Asked()
+		g.board.Update(g.Alarms())
+		g.OnRound()
 		if g.register() {
-			timer.Reset(roundEvery)
+			timer.Reset(roundInterval)
 		} else {
-			timer.Reset(roundEverySoon)
+			timer.Reset(fastRoundInterval)
 		}
 	}
 }
 
-// register brings the log, the membership and the file MEMBERS up to date with what this node is. It tells whether all of them are.
+// register brings the log, the membership and the file MEMBERS up to date with this node's addresses and role. It reports whether all of them are up to date.
 func (g *Group) register() bool {
 	role := g.role()
 	if role == 0 || !g.Ready() {
@@ -217,14 +210,14 @@ func (g *Group) register() bool {
 	return announced && promoted
 }
 
-// role is this node's own; 0 if it is no member.
+// role returns this node's role, or 0 if it is not a member.
 func (g *Group) role() replica.Role {
 	m := g.replica.Membership()
 	role, _ := m.Role(g.replica.ID())
 	return role
 }
 
-// announce puts this node's addresses into the log. It tells whether they are there already.
+// announce writes this node's addresses to the log. It reports whether they are there already.
 func (g *Group) announce() bool {
 	self := g.Self()
 	if slices.Contains(g.machine.Members(), self) {
@@ -233,7 +226,7 @@ func (g *Group) announce() bool {
 	if g.announcing.CompareAndSwap(false, true) {
 		g.Submit(memberRequest(self), func([]byte, bool) {
 			g.announcing.Store(false)
-			g.Look()
+			g.RequestRound()
 		})
 	}
 	return false
@@ -241,18 +234,18 @@ func (g *Group) announce() bool {
 
 // promoteSelf makes this node a voter. It has caught up, since an entry that it proposed came back to it through the log.
 func (g *Group) promoteSelf() {
-	ctx, cancel := context.WithTimeout(g.life, ChangeMax)
+	ctx, cancel := context.WithTimeout(g.ctx, ChangeMax)
 	defer cancel()
 	if err := g.replica.Promote(ctx, g.replica.ID()); err != nil {
 		g.Log.Warn("This node did not become a voter yet; it asks again", "err", err)
 		return
 	}
 	g.Log.Info("This node has caught up and votes now")
-	g.Look()
+	g.RequestRound()
 }
 
-// Leads tells whether this node leads, as far as it knows.
-func (g *Group) Leads() bool {
+// IsLeader reports whether this node is the leader, as far as it knows.
+func (g *Group) IsLeader() bool {
 	l := g.replica.Leader()
 	return l.Known && l.Self
 }

@@ -22,45 +22,44 @@ const helloFormat = "redoubt-hello-1"
 const (
 	stateForming = "forming" // waits for the others of initial-cluster, and has no data
 	stateMember  = "member"
-	stateJoining = "joining" // belongs to a cluster, and is not a member of it yet
+	stateJoining = "joining" // belongs to a group, but is not a member yet
 )
 
-// Roles of the asking node, as the answering one knows them.
+// Roles of the requesting node, as the answering node knows them.
 const (
-	youUnknown = "unknown"
-	youVoter   = "voter"
-	youLearner = "learner"
-	youRemoved = "removed"
+	roleUnknown = "unknown"
+	roleVoter   = "voter"
+	roleLearner = "learner"
+	roleRemoved = "removed"
 )
 
-// Hello is the answer to RAFT HELLO. It also serves nodes that cannot hear of anything through Raft, since they are about to join or have a new address.
+// Hello is the answer to RAFT HELLO. It also serves nodes that cannot learn anything through Raft, because they are about to join or have a new address.
 type Hello struct {
-	State         string
-	Loading       bool   // the start still goes on
-	You           string // the asking node's role, as this one knows it
-	Run           string // of the process; "" of the first versions
-	Cluster       uint64
-	Node          uint64
-	Seed          uint64 // of the order of SCAN; valid with a state
-	Applied       uint64 // index of the log
-	Revision      uint64
-	Leader        uint64           // 0: not known
-	Estimate      int64            // of log time
-	Live          bool             // Estimate goes on from the log time of a group at work
-	Wall          int64            // the node's wall clock, in milliseconds
-	Semantics     uint64           // the newest version that the node knows
-	SemanticsUsed uint64           // the cluster's, as far as the node has applied
-	Disk          int64            // microseconds that saving a batch took lately; 0: not known
-	Hashes        []mvcc.Milestone // the newest, for compare
-	Members       []Member
-	Directives    [][2]string   // of the whole cluster
-	Faults        []alarm.Alarm // the node's own
-	Followed      uint64        // one more than the main revision to which compaction may go for clients that follow the log of changes there; 0: any
-	Plain         int           // the port for clients without TLS, if members use another one; 0: there is none, or the node's version does not say
+	State               string
+	Loading             bool   // startup is still in progress
+	RequesterRole       string // the requesting node's role, as this node knows it
+	Run                 string // the id of the process; "" from early versions
+	Cluster             uint64
+	Node                uint64
+	Seed                uint64 // the seed of SCAN's order; valid only if the node has a state
+	Applied             uint64 // the applied index
+	Revision            uint64
+	Leader              uint64           // 0: not known
+	Estimate            int64            // of log time
+	Live                bool             // Estimate continues from the log time of a running group
+	Wall                int64            // the node's wall clock, in milliseconds
+	Semantics           uint64           // the newest version that the node knows
+	SemanticsUsed       uint64           // the group's version, as far as the node has applied the log
+	DiskMicros          int64            // microseconds that saving a batch took recently; 0 if unknown
+	Hashes              []mvcc.Milestone // the newest, for compare
+	Members             []Member
+	Directives          [][2]string   // the shared directives
+	Alarms              []alarm.Alarm // the node's own alarms
+	FeedCompactionLimit uint64        // one more than the highest main revision that may be compacted without affecting the node's change feed consumers; 0 means no limit
+	PlainPort           int           // the port for clients without TLS, if members use another one; 0: there is none, or the node's version does not say
 }
 
-// KnowsCluster tells whether another node can join by this answer. A node that is still starting may have been given directives of the whole
-// cluster that are not in its log yet.
+// KnowsCluster reports whether another node can join based on this answer. A node that is still starting may have been given shared directives that are not in its log yet.
 func (h *Hello) KnowsCluster() bool { return h.State == stateMember && !h.Loading }
 
 // Member is a member of the group: its role by Raft, and its addresses by the log.
@@ -72,9 +71,9 @@ type Member struct {
 // RoleName returns a role as commands show it.
 func RoleName(role replica.Role) string {
 	if role == replica.Learner {
-		return youLearner
+		return roleLearner
 	}
-	return youVoter
+	return roleVoter
 }
 
 // introduction is sent by a node with RAFT HELLO.
@@ -82,15 +81,15 @@ type introduction struct {
 	cluster, node uint64
 	raft, client  string
 	run           string // of this process
-	member        uint64 // that is expected to answer; 0: any
+	member        uint64 // the member that is expected to answer; 0 for any
 }
 
 func (i introduction) args() []string {
 	return []string{"RAFT", "HELLO", strconv.FormatUint(i.cluster, 10), strconv.FormatUint(i.node, 10), i.raft, i.client, i.run, strconv.FormatUint(i.member, 10)}
 }
 
-// parseIntroduction reads the arguments behind RAFT HELLO. The first versions sent four.
-func parseIntroduction(args [][]byte) (i introduction, fault resp.Value) {
+// parseIntroduction parses the arguments after RAFT HELLO. Early versions sent four.
+func parseIntroduction(args [][]byte) (i introduction, errReply resp.Value) {
 	var errs [2]error
 	i.cluster, errs[0] = strconv.ParseUint(string(args[0]), 10, 63)
 	i.node, errs[1] = strconv.ParseUint(string(args[1]), 10, 63)
@@ -110,16 +109,16 @@ func parseIntroduction(args [][]byte) (i introduction, fault resp.Value) {
 	return i, resp.None
 }
 
-// isWord tells whether a text has no spaces, line breaks and other control characters.
+// isWord reports whether text has no spaces, line breaks or other control characters.
 func isWord(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
 }
 
-// Value returns the answer as it is sent: names and values in turn.
+// Value returns the answer as it is sent: alternating names and values.
 func (h *Hello) Value() resp.Value {
 	text := resp.BulkString
 	number := func(n uint64) resp.Value { return text(strconv.FormatUint(n, 10)) }
-	truth := func(is bool) resp.Value {
+	boolean := func(is bool) resp.Value {
 		if is {
 			return number(1)
 		}
@@ -129,21 +128,21 @@ func (h *Hello) Value() resp.Value {
 	for i, m := range h.Members {
 		members[i] = resp.Array(number(m.Node), text(RoleName(m.Role)), text(m.Raft), text(m.Client), text(m.Name))
 	}
-	var hashes, directives, faults []resp.Value
+	var hashes, directives, alarms []resp.Value
 	for _, m := range h.Hashes {
 		hashes = append(hashes, number(m.Revision), number(m.Chain))
 	}
 	for _, d := range h.Directives {
 		directives = append(directives, text(d[0]), text(d[1]))
 	}
-	for _, a := range h.Faults {
-		faults = append(faults, text(a.Name), text(a.Reason))
+	for _, a := range h.Alarms {
+		alarms = append(alarms, text(a.Name), text(a.Reason))
 	}
 	return resp.Array(
 		text("format"), text(helloFormat),
 		text("state"), text(h.State),
-		text("loading"), truth(h.Loading),
-		text("you"), text(h.You),
+		text("loading"), boolean(h.Loading),
+		text("you"), text(h.RequesterRole),
 		text("run"), text(h.Run),
 		text("cluster"), number(h.Cluster),
 		text("node"), number(h.Node),
@@ -152,23 +151,23 @@ func (h *Hello) Value() resp.Value {
 		text("revision"), number(h.Revision),
 		text("leader"), number(h.Leader),
 		text("estimate"), number(uint64(h.Estimate)),
-		text("live"), truth(h.Live),
+		text("live"), boolean(h.Live),
 		text("wall"), number(uint64(h.Wall)),
-		text("disk"), number(uint64(h.Disk)),
+		text("disk"), number(uint64(h.DiskMicros)),
 		text("semantics"), number(h.Semantics),
 		text("semantics-used"), number(h.SemanticsUsed),
 		text("hashes"), resp.Array(hashes...),
 		text("members"), resp.Array(members...),
 		text("directives"), resp.Array(directives...),
-		text("alarms"), resp.Array(faults...),
-		text("plain"), number(uint64(h.Plain)),
-		text("followed"), number(h.Followed),
+		text("alarms"), resp.Array(alarms...),
+		text("plain"), number(uint64(h.PlainPort)),
+		text("followed"), number(h.FeedCompactionLimit),
 	)
 }
 
 var errNotRedoubt = errors.New("what answers there is not a redoubt of a version that can be joined")
 
-// parseHello reads an answer. It skips names that it does not know, which are of later versions.
+// parseHello parses an answer. It skips unknown names, which come from later versions.
 func parseHello(r client.Reply) (*Hello, error) {
 	fields := map[string]client.Reply{}
 	for i := 0; i+1 < len(r.List); i += 2 {
@@ -187,9 +186,9 @@ func parseHello(r client.Reply) (*Hello, error) {
 	}
 	field := func(name string) uint64 { return number(fields[name].Text) }
 	h := &Hello{
-		State: fields["state"].Text, Loading: fields["loading"].Text == "1", You: fields["you"].Text, Run: fields["run"].Text, Cluster: field("cluster"), Node: field("node"), Seed: field("seed"),
+		State: fields["state"].Text, Loading: fields["loading"].Text == "1", RequesterRole: fields["you"].Text, Run: fields["run"].Text, Cluster: field("cluster"), Node: field("node"), Seed: field("seed"),
 		Applied: field("applied"), Revision: field("revision"), Leader: field("leader"), Estimate: int64(field("estimate")), Live: field("live") == 1, Wall: int64(field("wall")),
-		Disk: int64(field("disk")), Semantics: field("semantics"), SemanticsUsed: field("semantics-used"),
+		DiskMicros: int64(field("disk")), Semantics: field("semantics"), SemanticsUsed: field("semantics-used"),
 		Directives: pairs(fields["directives"]),
 	}
 	for _, p := range pairs(fields["hashes"]) {
@@ -200,21 +199,21 @@ func parseHello(r client.Reply) (*Hello, error) {
 			return nil, errNotRedoubt
 		}
 		member := Member{Member: sm.Member{Node: number(m.List[0].Text), Raft: m.List[2].Text, Client: m.List[3].Text, Name: m.List[4].Text}, Role: replica.Voter}
-		if m.List[1].Text == youLearner {
+		if m.List[1].Text == roleLearner {
 			member.Role = replica.Learner
 		}
 		h.Members = append(h.Members, member)
 	}
-	// The first versions do not send the rest.
+	// Early versions do not send the rest.
 	for _, p := range pairs(fields["alarms"]) {
-		h.Faults = append(h.Faults, alarm.Alarm{Name: p[0], Reason: p[1]})
+		h.Alarms = append(h.Alarms, alarm.Alarm{Name: p[0], Reason: p[1]})
 	}
-	h.Plain, _ = strconv.Atoi(fields["plain"].Text)
-	h.Followed, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
+	h.PlainPort, _ = strconv.Atoi(fields["plain"].Text)
+	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	return h, bad
 }
 
-// pairs reads an array of names and values in turn.
+// pairs reads an array of alternating names and values.
 func pairs(r client.Reply) (list [][2]string) {
 	for i := 0; i+1 < len(r.List); i += 2 {
 		list = append(list, [2]string{r.List[i].Text, r.List[i+1].Text})
@@ -222,32 +221,32 @@ func pairs(r client.Reply) (list [][2]string) {
 	return list
 }
 
-// Answer is the reply to RAFT HELLO. args are those behind these words: a node that belongs to a cluster introduces itself.
-func (g *Group) Answer(args [][]byte) resp.Value {
-	var asker uint64
+// AnswerHello returns the reply to RAFT HELLO. args are the arguments after these two words, with which a node that belongs to a group introduces itself.
+func (g *Group) AnswerHello(args [][]byte) resp.Value {
+	var requester uint64
 	if len(args) >= 4 {
-		i, fault := parseIntroduction(args)
+		i, errReply := parseIntroduction(args)
 		switch {
-		case !fault.IsNone():
-			return fault
+		case !errReply.IsNone():
+			return errReply
 		case i.cluster == g.replica.Cluster():
-			asker = i.node
-			g.meet(i)
+			requester = i.node
+			g.recordHello(i)
 		case i.member != 0:
-			g.claim(i.client)
+			g.handleForeignClaim(i.client)
 		}
 	}
-	return g.hello(asker).Value()
+	return g.hello(requester).Value()
 }
 
-// hello is this node's answer to the node asker; 0 is a node that did not say which one it is.
-func (g *Group) hello(asker uint64) *Hello {
+// hello returns this node's answer to the node requester, which is 0 if that node did not identify itself.
+func (g *Group) hello(requester uint64) *Hello {
 	membership := g.replica.Membership()
 	h := &Hello{
-		State: stateMember, Loading: g.Loading(), You: youUnknown, Run: g.Run, Cluster: g.replica.Cluster(), Node: g.replica.ID(),
+		State: stateMember, Loading: g.Loading(), RequesterRole: roleUnknown, Run: g.Run, Cluster: g.replica.Cluster(), Node: g.replica.ID(),
 		Applied: g.replica.Applied(), Estimate: g.Clock.Estimate(), Live: g.Clock.live.Load(), Wall: g.Clock.Wall().UnixMilli(),
-		Disk: g.replica.DiskTime().Microseconds(), Semantics: g.Semantics, SemanticsUsed: g.machine.Semantics(),
-		Members: g.members(&membership), Faults: g.Faults(), Plain: g.PlainPort(), Followed: g.Followed(),
+		DiskMicros: g.replica.DiskTime().Microseconds(), Semantics: g.Semantics, SemanticsUsed: g.machine.Semantics(),
+		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
 	}
 	if l := g.replica.Leader(); l.Known {
 		h.Leader = l.ID
@@ -256,15 +255,15 @@ func (g *Group) hello(asker uint64) *Hello {
 		h.State = stateJoining
 	}
 	h.Seed, _ = g.machine.Seed()
-	if role, ok := membership.Role(asker); ok {
-		h.You = RoleName(role)
-	} else if slices.Contains(membership.Removed, asker) {
-		h.You = youRemoved
+	if role, ok := membership.Role(requester); ok {
+		h.RequesterRole = RoleName(role)
+	} else if slices.Contains(membership.Removed, requester) {
+		h.RequesterRole = roleRemoved
 	}
 	defer g.machine.RUnlock()
 	if g.machine.RLock() {
 		space := g.machine.Space()
-		h.Directives, h.Revision, h.Hashes = space.Config(), space.Store.Revision(), space.Store.Milestones(milestonesTold)
+		h.Directives, h.Revision, h.Hashes = space.Config(), space.Store.Revision(), space.Store.Milestones(milestonesPerHello)
 	}
 	return h
 }

@@ -20,18 +20,18 @@ func readReply(b []byte) (client.Reply, error) {
 		_, _ = far.Write(b)
 		far.Close()
 	}()
-	return client.Over(near).Receive()
+	return client.NewConn(near).Receive()
 }
 
-// TestHello sends one through the wire's form and back.
+// TestHello encodes a Hello and parses it again.
 func TestHello(t *testing.T) {
 	h := &Hello{
-		State: stateMember, Loading: true, You: youLearner, Run: "r", Cluster: 1 << 52, Node: 2, Seed: 1<<64 - 1, Applied: 4, Revision: 5, Leader: 6, Estimate: 7, Live: true, Wall: 8,
+		State: stateMember, Loading: true, RequesterRole: roleLearner, Run: "r", Cluster: 1 << 52, Node: 2, Seed: 1<<64 - 1, Applied: 4, Revision: 5, Leader: 6, Estimate: 7, Live: true, Wall: 8,
 		Hashes: []mvcc.Milestone{{Revision: 1024, Chain: 1<<64 - 1}, {Revision: 1025, Chain: 3}},
 		Members: []Member{{sm.Member{Node: 2, Raft: "a:1", Client: "b:2", Name: "c d"}, replica.Voter},
 			{sm.Member{Node: 3}, replica.Learner}},
 		Directives: [][2]string{{"databases", "32"}},
-		Faults:     []alarm.Alarm{{Name: "LOWDISK", Reason: "few bytes"}},
+		Alarms:     []alarm.Alarm{{Name: "LOWDISK", Reason: "few bytes"}},
 	}
 	r, err := readReply(h.Value().Append(nil, resp.RESP2))
 	if err != nil {
@@ -43,7 +43,7 @@ func TestHello(t *testing.T) {
 	}
 }
 
-// FuzzPeerReply: whatever answers on a member's port, this node reads it or gives up.
+// FuzzPeerReply checks that this node either parses or rejects any answer on a member's port.
 func FuzzPeerReply(f *testing.F) {
 	f.Add((&Hello{State: stateForming}).Value().Append(nil, resp.RESP2))
 	for _, s := range []string{"+OK\r\n", "-ERR x\r\n", ":12\r\n", "$-1\r\n", "$3\r\nabc\r\n", "*2\r\n*1\r\n:1\r\n+x\r\n", "*-1\r\n", "$99999999999\r\n", "*99999\r\n", "\r\n", "?"} {

@@ -17,27 +17,27 @@ import (
 )
 
 const (
-	joinRetry  = 200 * time.Millisecond // between two rounds of asking
-	joinReport = 5 * time.Second        // between two lines of the log that name the nodes which do not answer
+	joinRetry  = 200 * time.Millisecond // between two rounds of attempts
+	joinReport = 5 * time.Second        // between two log lines that name the nodes which do not answer
 )
 
-// Origin is how this node comes to its group. It is decided before the state and the log are opened.
+// Origin describes how this node finds its group. It is decided before the state and the log are opened.
 type Origin struct {
-	Cluster  uint64            // to join; 0 forms one, or goes on in the directory's own
-	Fresh    bool              // no start on this directory was ever completed
-	Seed     uint64            // of the order of SCAN, for a store that is not made yet
+	Cluster  uint64            // the group to join; 0 forms a new one, or resumes the directory's own
+	Fresh    bool              // no startup on this directory was ever completed
+	Seed     uint64            // the seed of SCAN's order, for a store that is not created yet
 	Known    map[uint64]string // Raft addresses by node
 	Contacts []string          // client addresses of members
 	Timing   Timing            // for Raft
 	Voter    bool              // this node wants to vote when it has caught up
 }
 
-// Find decides how this node comes to its group. It looks at the data directory, and asks the members that --join or --initial-cluster name until it knows.
+// Find decides how this node finds its group. It inspects the data directory, and queries the members that --join or --initial-cluster name until it knows.
 func (g *Group) Find() (err error) {
 	if g.Own, err = ownAddresses(g.Conf.View()); err != nil {
 		return err
 	}
-	g.reviewTLS()
+	g.warnAboutTLS()
 	o, err := g.find()
 	o.Timing = startTiming(g.Conf.View(), o.Timing)
 	g.Origin = o
@@ -54,25 +54,25 @@ func (g *Group) find() (Origin, error) {
 	if err != nil && !errors.Is(err, replica.ErrRemoved) {
 		return Origin{}, err
 	}
-	kept, err := readMembersFile(g.Dir)
+	file, err := readMembersFile(g.Dir)
 	if err != nil {
 		return Origin{}, err
 	}
-	o := Origin{Fresh: id.Fresh, Seed: rand.Uint64(), Known: map[uint64]string{}, Voter: view.String("join-as") != youLearner}
+	o := Origin{Fresh: id.Fresh, Seed: rand.Uint64(), Known: map[uint64]string{}, Voter: view.String("join-as") != roleLearner}
 	o.Contacts = slices.Concat(join, first)
-	if kept != nil {
-		o.Seed, o.Voter, o.Timing = kept.seed, kept.voter, kept.timing
-		for _, m := range kept.members {
+	if file != nil {
+		o.Seed, o.Voter, o.Timing = file.seed, file.voter, file.timing
+		for _, m := range file.members {
 			o.Known[m.Node] = m.Raft
 			o.Contacts = append(o.Contacts, m.Client)
 		}
 	}
 	o.Contacts = g.others(o.Contacts)
-	if !id.Fresh || kept != nil {
+	if !id.Fresh || file != nil {
 		if o.Cluster = id.Cluster; id.Fresh {
-			o.Cluster = kept.cluster
+			o.Cluster = file.cluster
 		}
-		return o, g.sameCluster(o.Cluster, join)
+		return o, g.checkSameCluster(o.Cluster, join)
 	}
 	if err := g.checkReach(o.Contacts); err != nil {
 		return o, err
@@ -91,15 +91,15 @@ func (g *Group) find() (Origin, error) {
 // others returns the addresses that are not this node's, each once.
 func (g *Group) others(contacts []string) (list []string) {
 	for _, c := range contacts {
-		if c != "" && !g.isThis(c) && !slices.Contains(list, c) {
+		if c != "" && !g.isSelf(c) && !slices.Contains(list, c) {
 			list = append(list, c)
 		}
 	}
 	return list
 }
 
-// isThis tells whether an address is certainly this node's: the one that others know, or its client port at a loopback address on which it listens.
-func (g *Group) isThis(address string) bool {
+// isSelf reports whether an address is certainly this node's: either the advertised one, or its client port at a loopback address on which it listens.
+func (g *Group) isSelf(address string) bool {
 	if address == g.Own.Client {
 		return true
 	}
@@ -122,10 +122,10 @@ func isLocalhost(host string) bool {
 	return host == "localhost" || host == "127.0.0.1" || host == "::1"
 }
 
-// sameCluster refuses a directory whose node belongs to another cluster than the members that --join names. A member that does not answer does not matter.
-func (g *Group) sameCluster(own uint64, join []string) error {
+// checkSameCluster rejects a directory whose node belongs to a different group than the members that --join names. Members that do not answer are ignored.
+func (g *Group) checkSameCluster(own uint64, join []string) error {
 	for _, contact := range join {
-		h, err := g.askHello("", contact)
+		h, err := g.requestHello("", contact)
 		if err == nil && h.State != stateForming && h.Cluster != own {
 			return fmt.Errorf("the data directory belongs to cluster %s and %s to cluster %s: start with an empty directory to join that one",
 				FormatID(own), contact, FormatID(h.Cluster))
@@ -134,17 +134,17 @@ func (g *Group) sameCluster(own uint64, join []string) error {
 	return nil
 }
 
-// findCluster asks until a member answers, and notes what it says, so that a restart needs no --join.
+// findCluster retries until a member answers, and saves the answer, so that a restart needs no --join.
 func (g *Group) findCluster(o *Origin) error {
 	report := time.Now()
 	for {
 		var last error
 		for _, contact := range o.Contacts {
-			h, err := g.askHello("", contact)
+			h, err := g.requestHello("", contact)
 			if err == nil && h.KnowsCluster() {
 				return g.adoptCluster(o, h)
 			}
-			if isFinal(err) {
+			if isPermanent(err) {
 				return fmt.Errorf("cannot join: %w", err)
 			}
 			last = err
@@ -157,18 +157,18 @@ func (g *Group) findCluster(o *Origin) error {
 	}
 }
 
-// isFinal tells whether the answer will be the same however often this node asks, such as WRONGPASS.
-func isFinal(err error) bool {
+// isPermanent reports whether retrying cannot change the answer, as with WRONGPASS.
+func isPermanent(err error) bool {
 	refusal := client.Refusal("")
 	return errors.As(err, &refusal) && !strings.HasPrefix(string(refusal), "LOADING") || errors.Is(err, errNotRedoubt)
 }
 
-// adoptCluster takes over what a member said about its cluster.
+// adoptCluster adopts what a member reported about its group.
 func (g *Group) adoptCluster(o *Origin, h *Hello) error {
-	if err := g.yield(h.Directives); err != nil {
+	if err := g.adoptGroupSettings(h.Directives); err != nil {
 		return err
 	}
-	if err := errors.Join(g.follows(h), agree(g.Conf.View(), h.Directives)); err != nil {
+	if err := errors.Join(g.checkSemantics(h), checkDirectivesMatch(g.Conf.View(), h.Directives)); err != nil {
 		return err
 	}
 	o.Cluster, o.Seed, o.Timing = h.Cluster, h.Seed, timingOf(g.Conf.View())

@@ -20,22 +20,22 @@ import (
 
 func TestJoinRefusals(t *testing.T) {
 	t.Parallel()
-	p := newPlace(t)
+	p := newNodeSite(t)
 	n := p.open(t)
 	if _, ok := n.Lookup(""); ok {
 		t.Error("an empty name finds a member that has no name")
 	}
-	if own := n.replica.Cluster(); n.sameCluster(own, []string{p.addr()}) != nil || n.sameCluster(own+1, []string{p.addr()}) == nil {
+	if own := n.replica.Cluster(); n.checkSameCluster(own, []string{p.addr()}) != nil || n.checkSameCluster(own+1, []string{p.addr()}) == nil {
 		t.Error("a directory of this cluster is refused, or one of another is taken")
 	}
-	m := sm.Member{Node: 7, Raft: newPlace(t).addr(), Client: newPlace(t).addr(), Name: "two\nlines"}
+	m := sm.Member{Node: 7, Raft: newNodeSite(t).addr(), Client: newNodeSite(t).addr(), Name: "two\nlines"}
 	if n.Add(m) == nil {
 		t.Fatal("a name with a line break is taken")
 	}
 	m.Name = "seven"
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	err := errors.Join(n.Add(m), n.Remove(ctx, m.Node), process.Until(patience, func() error {
+	err := errors.Join(n.Add(m), n.Remove(ctx, m.Node), process.Until(testTimeout, func() error {
 		if !slices.Contains(n.replica.Membership().Removed, m.Node) {
 			return errors.New("the member is not removed")
 		}
@@ -51,14 +51,14 @@ func TestJoinRefusals(t *testing.T) {
 
 func TestJoinAsksAgain(t *testing.T) {
 	for err, final := range map[error]bool{client.Refusal(LoadingReply.Text()): false, io.EOF: false, client.Refusal("WRONGPASS"): true, errNotRedoubt: true} {
-		if isFinal(err) != final {
+		if isPermanent(err) != final {
 			t.Errorf("isFinal(%v) = %t", err, !final)
 		}
 	}
 }
 
 func TestJoinNeedsPasswordWhileForming(t *testing.T) {
-	a := antechamber{admits: func(auth [][]byte) bool { return string(auth[0]) == "secret" }, reply: func([][]byte) resp.Value { return resp.OK() }}
+	a := bootstrapListener{authenticate: func(auth [][]byte) bool { return string(auth[0]) == "secret" }, reply: func([][]byte) resp.Value { return resp.OK() }}
 	known := false
 	for _, step := range [][2]string{{"RAFT HELLO", "-NOAUTH"}, {"AUTH wrong", "-WRONGPASS"}, {"RAFT HELLO", "-NOAUTH"}, {"AUTH secret", "+OK"}, {"RAFT HELLO", "+OK"}} {
 		if got := string(a.answer(bytes.Fields([]byte(step[0])), &known).Append(nil, resp.RESP2)); !strings.HasPrefix(got, step[1]) {
@@ -72,7 +72,7 @@ func TestJoinTakesTheClustersMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = New(Options{Conf: set, Log: slog.New(slog.DiscardHandler)}).yield([][2]string{{"maxmemory", "5000"}})
+	err = New(Options{Conf: set, Log: slog.New(slog.DiscardHandler)}).adoptGroupSettings([][2]string{{"maxmemory", "5000"}})
 	if got := set.String("maxmemory") + " " + set.String("maxmemory-policy"); err != nil || got != "5000 noeviction" {
 		t.Errorf("%s, %v", got, err)
 	}

@@ -10,15 +10,13 @@ import (
 )
 
 const (
-	handOverMax    = 300 * time.Millisecond // how long a leader that ends waits for another one
+	handOverMax    = 300 * time.Millisecond // how long a leader that shuts down waits for a successor
 	leasesPerEntry = 500
 )
 
-// TakeOver is the first thing that a new leader does. It gives shared leases their full time again, since their holders could not reach a leader meanwhile. Then it moves log time
-// forward. The order matters: a lease that a reader has found ended must not come back, and once log time has moved, all leases that ended meanwhile look like such a lease.
-// TakeOver reports whether both steps were done.
+// TakeOver is the first thing that a new leader does. It renews shared leases to their full TTL, since their holders could not reach a leader in the meantime. Then it advances log time. The order matters: a lease that a reader has seen expired must not come back, and once log time has advanced, all leases that expired in the meantime look like such a lease. TakeOver reports whether both steps succeeded.
 func (g *Group) TakeOver() bool {
-	now := g.timeToGoOn()
+	now := g.resumeTime()
 	if err := g.extendLeases(now); err != nil {
 		return false
 	}
@@ -27,7 +25,7 @@ func (g *Group) TakeOver() bool {
 	return g.Await(clockRequest(now)...) == nil
 }
 
-// extendLeases gives every shared lease its full time from now on, a bounded number at a time.
+// extendLeases renews every shared lease to its full TTL from now, a bounded number per entry.
 func (g *Group) extendLeases(now int64) error {
 	var ids []uint64
 	if g.machine.RLock() {
@@ -46,16 +44,16 @@ func (g *Group) extendLeases(now int64) error {
 	return nil
 }
 
-// HandOver gives the leadership to the voter that had applied the most when it last answered, if this node leads. That spares the others an election.
+// HandOver transfers the leadership to the voter that last reported the highest applied index, if this node is the leader. That saves the others an election.
 func (g *Group) HandOver() {
-	if !g.Leads() {
+	if !g.IsLeader() {
 		return
 	}
 	var next uint64
-	var most uint64
+	var highest uint64
 	for _, voter := range g.replica.Membership().Voters {
-		if h, ok := g.News(voter); ok && voter != g.replica.ID() && h.Applied >= most {
-			next, most = voter, h.Applied
+		if h, ok := g.RecentStatus(voter); ok && voter != g.replica.ID() && h.Applied >= highest {
+			next, highest = voter, h.Applied
 		}
 	}
 	if next == 0 {
@@ -68,38 +66,37 @@ func (g *Group) HandOver() {
 	}
 }
 
-// A leader with a slow disk keeps the leadership, and the whole cluster waits for that disk: writes do, and reads wait behind the leader's own saves. So it gives way to a voter
-// with a faster disk. A disk that hangs needs none of this: the leader cannot send heartbeats then, and the others elect another one.
+// A leader with a slow disk keeps the leadership, and the whole group waits for that disk: writes do, and reads wait for the leader's own saves. So it transfers the leadership to a voter with a faster disk. A disk that hangs needs none of this: the leader cannot send heartbeats then, and the others elect a new one.
 const (
-	slowDisk       = 100 * time.Millisecond // for a batch; less is not worth an interruption
-	slowDiskFactor = 4                      // this disk takes so many times as long as the other one
-	slowDiskTurns  = 3                      // calls of GiveWay in a row that find it so
-	slowDiskPause  = 30 * time.Second       // until the next attempt: if all disks are slow by turns nothing is won
-	slowDiskMove   = 2 * time.Second        // for the transfer
-	slowDiskBehind = 10_000                 // entries that the other voter may have yet to apply
+	slowDisk                = 100 * time.Millisecond // per batch; less is not worth an interruption
+	slowDiskFactor          = 4                      // how many times slower than the other voter's this disk must be
+	slowDiskChecks          = 3                      // consecutive calls of CheckSlowDisk that must find it slow
+	slowDiskPause           = 30 * time.Second       // until the next attempt: nothing is gained if the disks are slow one after the other
+	slowDiskTransferTimeout = 2 * time.Second        // for the transfer
+	slowDiskLagMax          = 10_000                 // entries that the other voter may have yet to apply
 )
 
-// slowDiskWatch belongs to the goroutine that calls GiveWay.
+// slowDiskWatch belongs to the goroutine that calls CheckSlowDisk.
 type slowDiskWatch struct {
-	turns int
-	next  int64 // monotonic nanoseconds; not before
+	slowChecks  int
+	nextAttempt int64 // earliest time of the next transfer, in monotonic nanoseconds
 }
 
-// diskOf is the state of a voter, as it told.
-type diskOf struct {
+// diskStatus is the state that a voter reported.
+type diskStatus struct {
 	node    uint64
 	disk    time.Duration // 0: not known
 	applied uint64
 }
 
 // fasterDisk returns the voter with the fastest disk if that is worth a change of the leader, else 0.
-func fasterDisk(own diskOf, others []diskOf) uint64 {
+func fasterDisk(own diskStatus, others []diskStatus) uint64 {
 	if own.disk < slowDisk {
 		return 0
 	}
-	var best diskOf
+	var best diskStatus
 	for _, o := range others {
-		known, near := o.disk > 0, o.applied+slowDiskBehind >= own.applied
+		known, near := o.disk > 0, o.applied+slowDiskLagMax >= own.applied
 		if known && near && o.disk*slowDiskFactor <= own.disk && (best.node == 0 || o.disk < best.disk) {
 			best = o
 		}
@@ -107,33 +104,32 @@ func fasterDisk(own diskOf, others []diskOf) uint64 {
 	return best.node
 }
 
-// GiveWay is called once a second. It returns nil, or a function that hands the leadership over because this node's disk has become much slower than another voter's. That
-// function may take some seconds.
-func (g *Group) GiveWay() func() {
+// CheckSlowDisk is called once a second. If this node's disk has become much slower than another voter's, it returns a function that transfers the leadership, and otherwise nil. That function may take some seconds.
+func (g *Group) CheckSlowDisk() func() {
 	w, now := &g.slowDisk, g.Clock.Mono()
-	if !g.Leads() || now < w.next {
-		w.turns = 0
+	if !g.IsLeader() || now < w.nextAttempt {
+		w.slowChecks = 0
 		return nil
 	}
-	own := diskOf{g.replica.ID(), g.replica.DiskTime(), g.replica.Applied()}
-	var others []diskOf
+	own := diskStatus{g.replica.ID(), g.replica.DiskTime(), g.replica.Applied()}
+	var others []diskStatus
 	for _, voter := range g.replica.Membership().Voters {
-		if h, ok := g.News(voter); ok && voter != own.node {
-			others = append(others, diskOf{voter, time.Duration(h.Disk) * time.Microsecond, h.Applied})
+		if h, ok := g.RecentStatus(voter); ok && voter != own.node {
+			others = append(others, diskStatus{voter, time.Duration(h.DiskMicros) * time.Microsecond, h.Applied})
 		}
 	}
 	to := fasterDisk(own, others)
 	if to == 0 {
-		w.turns = 0
+		w.slowChecks = 0
 		return nil
 	}
-	if w.turns++; w.turns < slowDiskTurns {
+	if w.slowChecks++; w.slowChecks < slowDiskChecks {
 		return nil
 	}
-	w.turns, w.next = 0, now+int64(slowDiskPause)
-	g.Log.Warn("This node's disk is slow: another member is to lead", "disk", own.disk, "node", FormatID(to))
+	w.slowChecks, w.nextAttempt = 0, now+int64(slowDiskPause)
+	g.Log.Warn("This node's disk is slow: transferring the leadership to another member", "disk", own.disk, "node", FormatID(to))
 	return func() {
-		ctx, cancel := context.WithTimeout(context.Background(), slowDiskMove)
+		ctx, cancel := context.WithTimeout(context.Background(), slowDiskTransferTimeout)
 		defer cancel()
 		if err := g.replica.Transfer(ctx, to); err != nil {
 			g.Log.Warn("the leadership was not handed over", "err", err)

@@ -17,13 +17,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A learner is made a voter when it is behind by less than this part of the log, as with etcd.
+// A learner is promoted when it lags by less than 1/promoteShare of the log, as in etcd.
 const (
 	promoteShare = 10
-	promoteWait  = 2 * time.Second // for news of it
+	promoteWait  = 2 * time.Second // how long to wait for a current status of the learner
 )
 
-// ErrNoQuorum is returned if the log did not take a request. It may be applied all the same.
+// ErrNoQuorum is returned if a request was not confirmed by the log. It may still be applied.
 var ErrNoQuorum = errors.New("cluster: the log did not take the request")
 
 // Members returns the members in order of their ids.
@@ -64,7 +64,7 @@ func (g *Group) Lookup(name string) (node uint64, ok bool) {
 	return node, err == nil && node != 0
 }
 
-// Add makes a node a learner. If a member was reached at the same address and is there no more, it has lost its disk or its place, and is removed first.
+// Add makes a node a learner. If a member had the same address and is no longer there, it has lost its disk or its address, and is removed first.
 func (g *Group) Add(m sm.Member) error {
 	if err := checkMember(m); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (g *Group) Add(m sm.Member) error {
 		if old.Node == m.Node || old.Raft != m.Raft && old.Client != m.Client {
 			continue
 		}
-		if err := g.hasLeft(old.Member); err != nil {
+		if err := g.checkGone(old.Member); err != nil {
 			return err
 		}
 		g.Log.Warn("Removing a member, since a new one has its address", "member", FormatID(old.Node), "new", FormatID(m.Node), "address", m.Client)
@@ -99,7 +99,7 @@ func checkMember(m sm.Member) error {
 	return cmp.Or(checkAddresses("raft-address", []string{m.Raft}, 1), checkAddresses("client-address", []string{m.Client}, 0))
 }
 
-// memberRequest puts a member's addresses into the log. A member without addresses is forgotten.
+// memberRequest returns the request that writes a member's addresses to the log. A member without addresses is deleted.
 func memberRequest(m sm.Member) [][]byte {
 	request := [][]byte{[]byte(sm.MemberCommand), strconv.AppendUint(nil, m.Node, 10)}
 	if m.Raft == "" {
@@ -108,37 +108,35 @@ func memberRequest(m sm.Member) [][]byte {
 	return append(request, []byte(m.Raft), []byte(m.Client), []byte(m.Name))
 }
 
-// hasLeft returns an error unless a member is surely gone from its address: nobody listens there, or another node does, and the member was not heard of lately, as it may have
-// moved. A member that answers with an error, or too late, may be busy, full or paused, or have another password. It must not be removed, since that is for ever.
-func (g *Group) hasLeft(old sm.Member) error {
-	h, err := g.askHello(g.Key(), old.Client)
+// checkGone returns an error unless a member is certainly gone from its address: nothing listens there, or another node does, and the member has not been in contact recently, as it would be after a move. A member that answers with an error, or too late, may be busy, full or paused, or have another password. It must not be removed, since removal is permanent.
+func (g *Group) checkGone(old sm.Member) error {
+	h, err := g.requestHello(g.Key(), old.Client)
 	if old.Node == g.replica.ID() || err == nil && h.Node == old.Node || err != nil && !errors.Is(err, unix.ECONNREFUSED) {
 		return fmt.Errorf("member %s is reached at that address: give the new node another port, or set cluster-announce-ip and raft-bind; if that member is gone for good, RAFT REMOVE it",
 			FormatID(old.Node))
 	}
-	if _, there := g.said(old.Node); there {
+	if _, reachable := g.recentAddresses(old.Node); reachable {
 		return fmt.Errorf("member %s, which has that address, was there a moment ago: ask again in some seconds if it is gone", FormatID(old.Node))
 	}
 	return nil
 }
 
-// Remove takes a member out for ever.
+// Remove removes a member permanently.
 func (g *Group) Remove(ctx context.Context, node uint64) error {
 	if err := g.replica.Remove(ctx, node); err != nil {
 		return err
 	}
 	forget := memberRequest(sm.Member{Node: node})
-	if node == g.replica.ID() { // which proposes nothing any more
+	if node == g.replica.ID() { // a removed node cannot wait for its proposals
 		g.Submit(forget, nil)
 	} else if err := g.Await(forget...); err != nil {
 		g.Log.Warn("A member was removed, and the log still has its address", "member", FormatID(node), "err", err)
 	}
-	g.Submit(ConfigRequest([][2]string{{keyspace.MemoryOf(node), "0"}}), nil)
+	g.Submit(ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(node), "0"}}), nil)
 	return nil
 }
 
-// Promote makes a learner a voter. It refuses a node that does not answer or is far behind: the node would count for the quorum all the same, and a group of one could not write
-// any more.
+// Promote makes a learner a voter. It refuses a node that does not answer or lags far behind: the node would still count toward the quorum, and a group of one could no longer write.
 func (g *Group) Promote(ctx context.Context, node uint64) error {
 	if err := g.awaitCaughtUp(node); err != nil {
 		return err
@@ -151,33 +149,33 @@ func (g *Group) awaitCaughtUp(node uint64) error {
 	if role, _ := membership.Role(node); role != replica.Learner || node == g.replica.ID() {
 		return nil
 	}
-	deadline := time.Now().Add(promoteWait) // news may be a second old
+	deadline := time.Now().Add(promoteWait) // the status may be a second old
 	for {
-		h, there := g.News(node)
+		h, reachable := g.RecentStatus(node)
 		own := g.replica.Applied()
-		switch late := time.Now().After(deadline); {
-		case there && h.Applied >= own/promoteShare*(promoteShare-1):
+		switch expired := time.Now().After(deadline); {
+		case reachable && h.Applied >= own/promoteShare*(promoteShare-1):
 			return nil
-		case late && there:
+		case expired && reachable:
 			return fmt.Errorf("that node has applied %d of %d entries: wait until it has caught up", h.Applied, own)
-		case late:
+		case expired:
 			return errors.New("that node does not answer, and a voter that is not there counts for the quorum: start it first")
 		}
-		g.Look()
-		time.Sleep(roundEverySoon)
+		g.RequestRound()
+		time.Sleep(fastRoundInterval)
 	}
 }
 
 // VotersWithout counts the voters other than a node, and how many of them answer.
-func (g *Group) VotersWithout(node uint64) (there, voters int) {
+func (g *Group) VotersWithout(node uint64) (reachable, voters int) {
 	for _, voter := range g.replica.Membership().Voters {
 		if voter == node {
 			continue
 		}
 		voters++
-		if _, ok := g.News(voter); ok || voter == g.replica.ID() {
-			there++
+		if _, ok := g.RecentStatus(voter); ok || voter == g.replica.ID() {
+			reachable++
 		}
 	}
-	return there, voters
+	return reachable, voters
 }

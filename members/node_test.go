@@ -21,35 +21,35 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 // node is a member without clients: a state, Raft, and a port that answers other members.
 type node struct {
 	*Group
 	batcher *replica.Batcher[*sm.Local]
 	opened  chan struct{} // closed when replica and batcher are there
-	port    *antechamber
+	port    *bootstrapListener
 }
 
-// place is where a node is started, perhaps several times.
-type place struct {
+// nodeSite is a directory and a port where a node is started, possibly several times.
+type nodeSite struct {
 	dir  string
 	port int
 }
 
-func newPlace(t *testing.T) place {
+func newNodeSite(t *testing.T) nodeSite {
 	t.Helper()
 	port, err := process.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return place{t.TempDir(), port}
+	return nodeSite{t.TempDir(), port}
 }
 
-func (p place) addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p.port)) }
+func (p nodeSite) addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p.port)) }
 
-// open starts a node, and returns when the log takes its requests.
-func (p place) open(t *testing.T, options ...string) *node {
+// open starts a node, and returns when the log accepts its requests.
+func (p nodeSite) open(t *testing.T, options ...string) *node {
 	t.Helper()
 	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(p.port), "--dir", p.dir}, options...), strings.NewReader(""))
 	if err != nil {
@@ -67,12 +67,12 @@ func (p place) open(t *testing.T, options ...string) *node {
 				return false
 			}
 		},
-		Loading:  func() bool { return false },
-		Key:      func() string { return "" },
-		Admits:   func([][]byte) bool { return true },
-		Faults:   func() []alarm.Alarm { return nil },
-		Followed: func() uint64 { return 0 },
-		Asked:    func() {},
+		Loading:             func() bool { return false },
+		Key:                 func() string { return "" },
+		Authenticate:        func([][]byte) bool { return true },
+		LocalAlarms:         func() []alarm.Alarm { return nil },
+		FeedCompactionLimit: func() uint64 { return 0 },
+		OnRound:             func() {},
 		Listen: func() ([]net.Listener, error) {
 			l, err := net.Listen("tcp", p.addr())
 			return []net.Listener{l}, err
@@ -83,24 +83,24 @@ func (p place) open(t *testing.T, options ...string) *node {
 	}
 	machine := sm.New(sm.Options{
 		Table: command.NewTable(command.Families()...),
-		Store: mvcc.Options{MemTableBytes: 256 << 10, CacheBytes: 1 << 20, Seed: n.Origin.Seed, Anew: n.Origin.Fresh},
-		Members: func(list []sm.Member) {
-			n.Place(list)
-			n.Look()
+		Store: mvcc.Options{MemTableBytes: 256 << 10, CacheBytes: 1 << 20, Seed: n.Origin.Seed, ReseedIfUnused: n.Origin.Fresh},
+		OnMembers: func(list []sm.Member) {
+			n.SetAddresses(list)
+			n.RequestRound()
 		},
 		Local: func(id, incarnation, number uint64) (local *sm.Local) {
-			if b := n.mine(id); b != nil {
+			if b := n.ownBatcher(id); b != nil {
 				local, _ = b.InFlight(incarnation, number)
 			}
 			return local
 		},
-		Applied: func(id, _, number uint64) {
-			if b := n.mine(id); b != nil {
+		OnApplied: func(id, _, number uint64) {
+			if b := n.ownBatcher(id); b != nil {
 				b.Applied(number)
 			}
 		},
-		Incarnated: func(id, nonce, incarnation uint64) {
-			if b := n.mine(id); b != nil {
+		OnIncarnation: func(id, nonce, incarnation uint64) {
+			if b := n.ownBatcher(id); b != nil {
 				b.Incarnated(nonce, incarnation)
 			}
 		},
@@ -108,7 +108,7 @@ func (p place) open(t *testing.T, options ...string) *node {
 	heartbeat, election := n.Origin.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
 		Tick: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, Dir: filepath.Join(p.dir, "raft"), MachineDir: filepath.Join(p.dir, "data"),
-		Address: n.Own.Raft, Listen: n.Own.Listen, Join: n.Origin.Cluster, Addresses: n.Origin.Known, OnMembers: n.Look, Machine: applier{machine, n}, Logger: n.Log,
+		Address: n.Own.Raft, Listen: n.Own.Listen, Join: n.Origin.Cluster, Addresses: n.Origin.Known, OnMembers: n.RequestRound, Machine: applier{machine, n}, Logger: n.Log,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -119,23 +119,23 @@ func (p place) open(t *testing.T, options ...string) *node {
 		Now:       n.Clock.Estimate,
 		Seed:      rand.Uint64,
 		NewLocal:  func() *sm.Local { return &sm.Local{} },
-		Decided:   settled,
+		Decided:   onDecided,
 	})
 	n.Start(rep, machine)
 	close(n.opened)
-	if n.port, err = n.openAntechamber(n.answer); err != nil {
+	if n.port, err = n.openBootstrapListener(n.answer); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(n.close)
 	select {
 	case <-n.batcher.Ready():
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatalf("the node at %s is no member", p.addr())
 	}
 	return n
 }
 
-// close ends the node. It may be called again.
+// close stops the node. It may be called again.
 func (n *node) close() {
 	if n.port != nil {
 		n.port.close()
@@ -150,7 +150,7 @@ func (n *node) close() {
 func (n *node) answer(args [][]byte) resp.Value {
 	switch {
 	case isRaft(args, "HELLO"):
-		return n.Answer(args[2:])
+		return n.AnswerHello(args[2:])
 	case isRaft(args, "ADD"):
 		id, _ := strconv.ParseUint(string(args[2]), 16, 64)
 		if err := n.Add(sm.Member{Node: id, Raft: string(args[3]), Client: string(args[4])}); err != nil {
@@ -161,8 +161,8 @@ func (n *node) answer(args [][]byte) resp.Value {
 	return resp.Error("ERR unknown command")
 }
 
-// mine returns the batcher if a batch is this node's.
-func (n *node) mine(id uint64) *replica.Batcher[*sm.Local] {
+// ownBatcher returns the batcher if a batch is this node's.
+func (n *node) ownBatcher(id uint64) *replica.Batcher[*sm.Local] {
 	select {
 	case <-n.opened:
 		if id == n.replica.ID() {
@@ -197,19 +197,19 @@ func (n *node) await(request ...[]byte) error {
 	return <-result
 }
 
-func settled(b *replica.Batch[*sm.Local], err error) {
+func onDecided(b *replica.Batch[*sm.Local], err error) {
 	from := 0
 	for _, op := range b.Local.Ops {
 		var reply []byte
 		if err == nil {
-			reply = b.Local.Out[from:op.End]
-			from = op.End
+			reply = b.Local.Out[from:op.ReplyEnd]
+			from = op.ReplyEnd
 		}
 		op.Owner.(done)(reply, err != nil)
 	}
 }
 
-// applier gives the state machine the shape that replica drives.
+// applier adapts the state machine to replica.Machine.
 type applier struct {
 	*sm.Machine
 	n *node
@@ -222,7 +222,7 @@ func (a applier) Prepare() (replica.SnapshotSource, error) { return a.Machine.Pr
 func (a applier) Recover(r io.Reader, stop <-chan struct{}) error {
 	err := a.Machine.Recover(r, stop)
 	if err == nil {
-		if b := a.n.mine(a.n.replica.ID()); b != nil {
+		if b := a.n.ownBatcher(a.n.replica.ID()); b != nil {
 			receipt := a.Receipt(a.n.replica.ID())
 			b.Recovered(receipt.Incarnation, receipt.Number)
 		}

@@ -7,10 +7,9 @@ import (
 	"slices"
 )
 
-// Raft's port asks for no password, so it is on the loopback until raft-bind opens it. Nodes on several machines that lack the directive find each other by their client ports
-// all the same. One would form the cluster and acknowledge writes alone, while the others try to join for ever.
+// Raft's port requires no password, so it listens on loopback unless raft-bind is set. Nodes on several machines that lack the directive still find each other through their client ports. One would form the group and acknowledge writes by itself, while the others try to join forever.
 
-// checkReach refuses the first start of a node that its contacts could not reach. An operator who names an address may have a tunnel or a proxy, and is trusted.
+// checkReach refuses the first startup of a node that its contacts could not reach. An operator who sets an address may have a tunnel or a proxy, and is trusted.
 func (g *Group) checkReach(contacts []string) error {
 	if len(contacts) == 0 || g.Conf.String("raft-bind") != "" || g.Conf.String("cluster-announce-ip") != "" {
 		return nil
@@ -19,7 +18,7 @@ func (g *Group) checkReach(contacts []string) error {
 	if err != nil {
 		return nil // any contact may be on this machine
 	}
-	ctx, cancel := context.WithTimeout(g.life, dialMax)
+	ctx, cancel := context.WithTimeout(g.ctx, dialMax)
 	defer cancel()
 	for _, contact := range contacts {
 		host, _, _ := net.SplitHostPort(contact)

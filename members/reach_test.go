@@ -32,9 +32,9 @@ func TestContactsMustReachRaft(t *testing.T) {
 
 func TestUnnamedNodeJoinsInitialCluster(t *testing.T) {
 	t.Parallel()
-	first := newPlace(t)
+	first := newNodeSite(t)
 	a := first.open(t, "--initial-cluster", first.addr())
-	b := newPlace(t).open(t, "--initial-cluster", first.addr())
+	b := newNodeSite(t).open(t, "--initial-cluster", first.addr())
 	if a.replica.Cluster() != b.replica.Cluster() {
 		t.Error("the second node formed a cluster of its own")
 	}
@@ -42,11 +42,11 @@ func TestUnnamedNodeJoinsInitialCluster(t *testing.T) {
 
 func TestInitialClusterAfterFirstStart(t *testing.T) {
 	t.Parallel()
-	p, q := newPlace(t), newPlace(t)
+	p, q := newNodeSite(t), newNodeSite(t)
 	p.open(t).close()
 	q.open(t)
 	n := p.open(t, "--initial-cluster", p.addr()+","+q.addr())
-	err := process.Until(patience, func() error {
+	err := process.Until(testTimeout, func() error {
 		if list := n.Alarms(); len(list) != 1 || list[0].Name != Foreign || !strings.Contains(list[0].Reason, q.addr()) {
 			return errors.New("no alarm names the other cluster")
 		}

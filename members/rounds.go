@@ -29,7 +29,7 @@ func (g *Group) round() {
 	var all sync.WaitGroup
 	for i, address := range targets {
 		c := g.conns[address]
-		all.Go(func() { after[i] = g.greet(address, c) })
+		all.Go(func() { after[i] = g.sendHello(address, c) })
 	}
 	all.Wait()
 	for i, address := range targets {
@@ -42,42 +42,42 @@ func (g *Group) round() {
 	g.mu.Unlock()
 }
 
-// greet sends RAFT HELLO over c, or over a new connection if c is nil. It returns the connection if that is still good.
-func (g *Group) greet(address string, c *client.Conn) *client.Conn {
+// sendHello sends RAFT HELLO over c, or over a new connection if c is nil. It returns the connection if that is still good.
+func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	var err error
-	defer func() { g.note(address, err) }()
+	defer func() { g.recordResult(address, err) }()
 	if c == nil {
-		if c, err = g.Dial(g.life, address); err != nil {
-			g.tellRefusal(address, err)
+		if c, err = g.Dial(g.ctx, address); err != nil {
+			g.logRefusal(address, err)
 			return nil
 		}
 	}
-	defer context.AfterFunc(g.life, func() { c.Close() })()
-	self, asked := g.Self(), g.Clock.Mono()
-	own := introduction{cluster: g.replica.Cluster(), node: self.Node, raft: self.Raft, client: self.Client, run: g.Run, member: g.expected(address)}
-	began := time.Now()
+	defer context.AfterFunc(g.ctx, func() { c.Close() })()
+	self, sentAt := g.Self(), g.Clock.Mono()
+	own := introduction{cluster: g.replica.Cluster(), node: self.Node, raft: self.Raft, client: self.Client, run: g.Run, member: g.memberAt(address)}
+	start := time.Now()
 	r, err := c.Do(dialMax, own.args()...)
 	var h *Hello
 	if err == nil {
 		h, err = parseHello(r)
 	}
-	g.tellRefusal(address, err)
+	g.logRefusal(address, err)
 	if err != nil {
 		c.Close()
 		return nil
 	}
 	switch {
 	case h.Cluster == g.replica.Cluster():
-		g.hear(h, asked, time.Since(began))
-		g.askToBeAdded(c, h, self)
+		g.recordStatus(h, sentAt, time.Since(start))
+		g.requestJoin(c, h, self)
 	case h.State != stateForming:
 		err = errForeign
 	}
 	return c
 }
 
-// note keeps why there was no answer from an address. A nil err is an answer.
-func (g *Group) note(address string, err error) {
+// recordResult records why an address did not answer. A nil err means that it answered.
+func (g *Group) recordResult(address string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.failed[address] = err; err == nil {
@@ -85,15 +85,15 @@ func (g *Group) note(address string, err error) {
 	}
 }
 
-// hear takes over the answer of another member, which was asked at that time of the monotonic clock, and took so long.
-func (g *Group) hear(h *Hello, asked int64, took time.Duration) {
+// recordStatus stores the answer of another member. sentAt is the monotonic time of the request, and took its round trip.
+func (g *Group) recordStatus(h *Hello, sentAt int64, took time.Duration) {
 	g.mu.Lock()
-	g.heard[h.Node] = Heard{Hello: *h, trips: g.heard[h.Node].and(took), at: g.Clock.Mono()}
+	g.peerStatus[h.Node] = PeerStatus{Hello: *h, roundTrips: g.peerStatus[h.Node].withSample(took), at: g.Clock.Mono()}
 	if leader := g.replica.Leader(); leader.Known && leader.ID == h.Node && g.catchUp.at == 0 {
-		g.catchUp.applied, g.catchUp.at = h.Applied, asked
+		g.catchUp.applied, g.catchUp.at = h.Applied, sentAt
 	}
 	g.mu.Unlock()
-	if h.You == youRemoved {
+	if h.RequesterRole == roleRemoved {
 		g.replica.MarkRemoved()
 	}
 	for _, m := range h.Members {
@@ -104,30 +104,29 @@ func (g *Group) hear(h *Hello, asked int64, took time.Duration) {
 	}
 }
 
-// askToBeAdded has a member add this node, if this node belongs to no group yet.
-func (g *Group) askToBeAdded(c *client.Conn, h *Hello, self sm.Member) {
-	if h.You != youUnknown || h.State != stateMember || g.role() != 0 {
+// requestJoin asks a member to add this node, if this node is not a member yet.
+func (g *Group) requestJoin(c *client.Conn, h *Hello, self sm.Member) {
+	if h.RequesterRole != roleUnknown || h.State != stateMember || g.role() != 0 {
 		return
 	}
 	_, err := c.Do(2*ChangeMax, "RAFT", "ADD", FormatID(self.Node), self.Raft, self.Client, self.Name)
-	if g.complaints.isNew("RAFT ADD "+FormatID(h.Node), err) {
-		g.Log.Warn("The cluster did not add this node yet; it asks again", "err", err)
+	if g.loggedErrors.isNew("RAFT ADD "+FormatID(h.Node), err) {
+		g.Log.Warn("The cluster has not added this node yet; retrying", "err", err)
 	}
 }
 
-// opened tells whether a process listens again at an address where none did in the last round. So a node that took a member's place hears of the others before it serves
-// clients, and a member that comes back is known at once.
-func (g *Group) opened() bool {
+// probeClosedPorts reports whether a process now listens at an address where none did in the last round. So a node that took over a member's address is contacted before it serves clients, and a member that comes back is noticed at once.
+func (g *Group) probeClosedPorts() bool {
 	g.mu.Lock()
 	var closed []string
 	for address, err := range g.failed {
-		if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) { // EOF: the process ended while it was asked
+		if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, io.EOF) { // EOF: the process exited during the request
 			closed = append(closed, address)
 		}
 	}
 	g.mu.Unlock()
 	for _, address := range closed {
-		if c, err := net.DialTimeout("tcp", address, knockEvery); err == nil {
+		if c, err := net.DialTimeout("tcp", address, probeInterval); err == nil {
 			c.Close()
 			return true
 		}
@@ -135,14 +134,14 @@ func (g *Group) opened() bool {
 	return false
 }
 
-// complaints keeps an error that returns every second from being logged every second. The zero value is ready; any goroutine may use it.
-type complaints struct {
+// errorDeduper keeps an error that recurs every second from being logged every second. The zero value is ready; any goroutine may use it.
+type errorDeduper struct {
 	mu   sync.Mutex
-	last map[string]string // the last error of each thing that is tried
+	last map[string]string // the last error of each operation
 }
 
-// isNew tells whether err is to be logged: it differs from the last error about the same thing.
-func (c *complaints) isNew(about string, err error) bool {
+// isNew reports whether err should be logged: it differs from the last error of the same operation.
+func (c *errorDeduper) isNew(about string, err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
@@ -157,11 +156,10 @@ func (c *complaints) isNew(about string, err error) bool {
 	return !known
 }
 
-// tellRefusal logs the error reply of a member to RAFT HELLO. A node without the right password hears no member, and nothing else says why. A member that does not answer at
-// all is not logged here: it gets an alarm.
-func (g *Group) tellRefusal(address string, err error) {
+// logRefusal logs a member's error reply to RAFT HELLO. A node without the right password gets no status from any member, and nothing else explains why. A member that does not answer at all is not logged here: it gets an alarm.
+func (g *Group) logRefusal(address string, err error) {
 	refusal := client.Refusal("")
-	if err != nil && !errors.As(err, &refusal) || strings.HasPrefix(string(refusal), "LOADING") || !g.complaints.isNew("RAFT HELLO "+address, err) {
+	if err != nil && !errors.As(err, &refusal) || strings.HasPrefix(string(refusal), "LOADING") || !g.loggedErrors.isNew("RAFT HELLO "+address, err) {
 		return
 	}
 	word, _, _ := strings.Cut(string(refusal), " ")

@@ -11,8 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-func TestComplaints(t *testing.T) {
-	var c complaints
+func TestErrorDeduper(t *testing.T) {
+	var c errorDeduper
 	a, b := errors.New("a"), errors.New("b")
 	for i, step := range []struct {
 		about string
@@ -25,21 +25,21 @@ func TestComplaints(t *testing.T) {
 	}
 }
 
-// TestRefusalIsTold: a node that members do not let in says so, and does not repeat it each second.
-func TestRefusalIsTold(t *testing.T) {
+// TestRefusalIsLogged checks that a node that members refuse logs it, and does not repeat that every second.
+func TestRefusalIsLogged(t *testing.T) {
 	var log strings.Builder
 	g := New(Options{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	for _, reply := range []string{"NOAUTH Authentication required.", "WRONGPASS invalid username-password pair"} {
 		log.Reset()
 		for range 2 {
-			g.tellRefusal("a:1", fmt.Errorf("a:1: %w", client.Refusal(reply)))
+			g.logRefusal("a:1", fmt.Errorf("a:1: %w", client.Refusal(reply)))
 		}
 		if said := log.String(); strings.Count(said, reply) != 1 || !strings.Contains(said, "set masterauth") {
 			t.Errorf("of two times %s the log says\n%s", reply, said)
 		}
 	}
 	log.Reset()
-	if g.tellRefusal("b:1", io.EOF); log.Len() > 0 {
+	if g.logRefusal("b:1", io.EOF); log.Len() > 0 {
 		t.Errorf("of a member that is not there the log says\n%s", log.String())
 	}
 }

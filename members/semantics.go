@@ -7,10 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// RaiseSemantics raises the semantics version of the cluster when all members know a later one: see sm.Machine.Semantics. A member that was not heard of lately may be of any
-// version, so the cluster waits for it.
+// RaiseSemantics raises the group's semantics version when all members know a later one: see sm.Machine.Semantics. A member that has not answered recently may be of any version, so the group waits for it.
 func (g *Group) RaiseSemantics() {
-	if !g.Leads() {
+	if !g.IsLeader() {
 		return
 	}
 	all := g.machine.KnownSemantics()
@@ -18,7 +17,7 @@ func (g *Group) RaiseSemantics() {
 		if m.Node == g.replica.ID() {
 			continue
 		}
-		h, ok := g.News(m.Node)
+		h, ok := g.RecentStatus(m.Node)
 		if !ok {
 			return
 		}
@@ -30,9 +29,8 @@ func (g *Group) RaiseSemantics() {
 	}
 }
 
-// BeNewest raises the semantics version of a node that is alone to that of its program, before the node serves clients. If that
-// fails, RaiseSemantics does it later.
-func (g *Group) BeNewest() {
+// RaiseSemanticsIfSingleNode raises the semantics version of a single node to that of its program, before the node serves clients. If that fails, RaiseSemantics does it later.
+func (g *Group) RaiseSemanticsIfSingleNode() {
 	m, known := g.replica.Membership(), g.machine.KnownSemantics()
 	if len(m.Voters)+len(m.Learners) == 1 && known > g.machine.Semantics() {
 		_ = g.Await(semanticsRequest(known)...)
@@ -43,8 +41,8 @@ func semanticsRequest(version uint64) [][]byte {
 	return [][]byte{[]byte(sm.SemanticsCommand), strconv.AppendUint(nil, version, 10)}
 }
 
-// follows refuses to join a cluster that has come to a semantics version which this program does not know.
-func (g *Group) follows(h *Hello) error {
+// checkSemantics refuses to join a group whose semantics version this program does not know.
+func (g *Group) checkSemantics(h *Hello) error {
 	if h.SemanticsUsed > g.Semantics {
 		return fmt.Errorf("cannot join: the cluster is at semantics version %d, and this program knows %d; start a newer one", h.SemanticsUsed, g.Semantics)
 	}

@@ -12,13 +12,12 @@ import (
 const Tick = 10 * time.Millisecond
 
 const (
-	electionBeats = 5  // heartbeats in an election time-out, at least, as one of them may be late
-	electionTrips = 10 // round trips that should fit into it, as etcd advises
-	tripsLeast    = 5  // that are measured before they count
+	electionHeartbeatsMin = 5  // minimum heartbeats per election timeout, since one of them may be late
+	electionTrips         = 10 // round trips that should fit into the election timeout, as etcd advises
+	tripSamplesMin        = 5  // round trips that are measured before the result is used
 )
 
-// Timing is how long the members of a group wait for each other: the directives heartbeat-interval and election-timeout. They belong to the group and are in its log, but Raft
-// needs them before it can read the log. So a start takes them from the configuration, or else from the file MEMBERS.
+// Timing is how long the members of a group wait for each other: the directives heartbeat-interval and election-timeout. They belong to the group and are stored in its log, but Raft needs them before it can read the log. So startup takes them from the configuration, or else from the file MEMBERS.
 type Timing struct{ Heartbeat, Election time.Duration }
 
 func timingOf(view *conf.View) Timing {
@@ -26,7 +25,7 @@ func timingOf(view *conf.View) Timing {
 	return Timing{ms("heartbeat-interval"), ms("election-timeout")}
 }
 
-// startTiming returns the timing for a start. last is that of the file MEMBERS; it is zero if there is none.
+// startTiming returns the timing to start with. last is the timing in the file MEMBERS, or zero if there is none.
 func startTiming(view *conf.View, last Timing) Timing {
 	t, standard := timingOf(view), timingOf(conf.Default().View())
 	if t.Heartbeat == standard.Heartbeat && last.Heartbeat > 0 {
@@ -41,11 +40,11 @@ func startTiming(view *conf.View, last Timing) Timing {
 // Ticks returns both times in ticks.
 func (t Timing) Ticks() (heartbeat, election uint64) {
 	heartbeat = uint64(max(1, t.Heartbeat/Tick))
-	return heartbeat, max(uint64(t.Election/Tick), electionBeats*heartbeat)
+	return heartbeat, max(uint64(t.Election/Tick), electionHeartbeatsMin*heartbeat)
 }
 
-// slow returns an alarm if a member's round trip is too long for the timing: the others would take it for lost while it is there.
-func (t Timing) slow(trip time.Duration) (list []alarm.Alarm) {
+// slowLinkAlarms returns an alarm if a member's round trip is too long for the timing: the others would consider it lost although it is up.
+func (t Timing) slowLinkAlarms(trip time.Duration) (list []alarm.Alarm) {
 	if trip*electionTrips <= t.Election {
 		return nil
 	}
@@ -54,22 +53,22 @@ func (t Timing) slow(trip time.Duration) (list []alarm.Alarm) {
 		trip.Round(time.Millisecond), t.Election, fit(trip), fit(trip*electionTrips))}}
 }
 
-// trips measures round trips to a member. A single late answer says little about the network, so the shortest trip of late counts.
-type trips struct {
+// roundTrips measures round trips to a member. A single slow answer says little about the network, so the shortest recent round trip is used.
+type roundTrips struct {
 	shortest time.Duration
 	count    int
 }
 
-func (t trips) and(took time.Duration) trips {
+func (t roundTrips) withSample(took time.Duration) roundTrips {
 	if longer := t.shortest + t.shortest/8; t.count > 0 && took > longer {
 		took = longer
 	}
-	return trips{took, t.count + 1}
+	return roundTrips{took, t.count + 1}
 }
 
-// Trip returns the usual round trip to the member, or 0 while too few were measured.
-func (t trips) Trip() time.Duration {
-	if t.count < tripsLeast {
+// RoundTrip returns the usual round trip to the member, or 0 while too few were measured.
+func (t roundTrips) RoundTrip() time.Duration {
+	if t.count < tripSamplesMin {
 		return 0
 	}
 	return t.shortest

@@ -35,26 +35,26 @@ func TestTiming(t *testing.T) {
 // single late answer raises none.
 func TestSlowLink(t *testing.T) {
 	standard := timingOf(conf.Default().View())
-	far, near := trips{}, trips{}
+	far, near := roundTrips{}, roundTrips{}
 	for i := range 50 {
-		if typical := far.Trip(); i < tripsLeast && typical != 0 {
+		if typical := far.RoundTrip(); i < tripSamplesMin && typical != 0 {
 			t.Errorf("after %d round trips %s is typical", i, typical)
 		}
-		far = far.and(120 * time.Millisecond)
+		far = far.withSample(120 * time.Millisecond)
 		took := time.Millisecond
 		if i%10 == 9 {
 			took = time.Second
 		}
-		near = near.and(took)
+		near = near.withSample(took)
 	}
-	if got := standard.slow(near.Trip()); got != nil {
+	if got := standard.slowLinkAlarms(near.RoundTrip()); got != nil {
 		t.Errorf("a near member: %v", got)
 	}
-	got := standard.slow(far.Trip())
+	got := standard.slowLinkAlarms(far.RoundTrip())
 	if len(got) != 1 || !strings.Contains(got[0].Reason, "takes 120ms") || !strings.Contains(got[0].Reason, "heartbeat-interval 120 election-timeout 1200") {
 		t.Errorf("a member 120 ms away: %v", got)
 	}
-	if got := (Timing{120 * time.Millisecond, 1200 * time.Millisecond}).slow(far.Trip()); got != nil {
+	if got := (Timing{120 * time.Millisecond, 1200 * time.Millisecond}).slowLinkAlarms(far.RoundTrip()); got != nil {
 		t.Errorf("with the settings that were advised: %v", got)
 	}
 }

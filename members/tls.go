@@ -13,9 +13,9 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 )
 
-// With tls-cluster members speak TLS among themselves: on Raft's port, and on the client port where they ask each other. Both sides show a certificate of tls-ca-cert-file.
+// With tls-cluster, members use TLS between themselves: on Raft's port, and for their requests to the client port. Both sides present a certificate signed by tls-ca-cert-file.
 
-// ClientPort returns the client port at which other members ask this node: tls-port with tls-cluster.
+// ClientPort returns the client port to which other members connect: tls-port if tls-cluster is set.
 func ClientPort(view *conf.View) int64 {
 	if view.Bool("tls-cluster") {
 		return view.Int("tls-port")
@@ -44,27 +44,27 @@ func raftTLS(view *conf.View) (*replica.TLS, error) {
 	return files, nil
 }
 
-// reviewTLS warns of a certificate that other members would refuse, since their refusal does not say why. It also warns if clients could speak as members.
-func (g *Group) reviewTLS() {
+// warnAboutTLS warns about a certificate that other members would refuse, since their refusal does not say why. It also warns if clients could impersonate members.
+func (g *Group) warnAboutTLS() {
 	files := g.Own.TLS
 	if files == nil {
 		return
 	}
 	pair, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
 	if err != nil {
-		return // the start ends with that error elsewhere
+		return // startup fails with that error elsewhere
 	}
 	host, _, _ := net.SplitHostPort(g.Own.Raft)
-	if fault := unfitForMembers(pair.Leaf, host); fault != "" {
-		g.Log.Warn("Other members will refuse this node's certificate: "+fault, "tls-cert-file", files.Certificate)
+	if problem := certificateProblem(pair.Leaf, host); problem != "" {
+		g.Log.Warn("Other members will refuse this node's certificate: "+problem, "tls-cert-file", files.Certificate)
 	}
 	if len(files.Names) == 0 && g.Conf.String("tls-auth-clients") != "no" {
 		g.Log.Warn("Clients have certificates of the authority that the Raft port trusts, so they could speak as members: set tls-cluster-allowed-names to the names of the members")
 	}
 }
 
-// unfitForMembers says what a member's certificate lacks. It has to name the host at which others reach the member, and it needs both usages, as members connect to each other.
-func unfitForMembers(cert *x509.Certificate, host string) string {
+// certificateProblem describes what a member's certificate lacks. It has to name the host at which others reach the member, and it needs both key usages, since members connect to each other.
+func certificateProblem(cert *x509.Certificate, host string) string {
 	if err := cert.VerifyHostname(host); err != nil {
 		return err.Error()
 	}
@@ -80,12 +80,12 @@ func unfitForMembers(cert *x509.Certificate, host string) string {
 	return ""
 }
 
-// isCertificate tells whether a connection failed because one side did not accept the other's certificate.
-func isCertificate(err error) bool {
+// isCertificateError reports whether a connection failed because one side did not accept the other's certificate.
+func isCertificateError(err error) bool {
 	var refused *tls.CertificateVerificationError
-	var said tls.AlertError
+	var alert tls.AlertError
 	var host x509.HostnameError
-	return errors.As(err, &refused) || errors.As(err, &said) || errors.As(err, &host)
+	return errors.As(err, &refused) || errors.As(err, &alert) || errors.As(err, &host)
 }
 
 // tlsTo returns the settings for a connection to the member at an address. They are nil without tls-cluster.

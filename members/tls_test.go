@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestUnfitCertificates: a node says by itself that other members would refuse its certificate.
+// TestUnfitCertificates checks that a node detects by itself that other members would refuse its certificate.
 func TestUnfitCertificates(t *testing.T) {
 	for _, c := range []struct {
 		host   string
@@ -22,7 +22,7 @@ func TestUnfitCertificates(t *testing.T) {
 		{"10.0.0.2", nil, "10.0.0.2"},
 	} {
 		cert := &x509.Certificate{IPAddresses: []net.IP{net.IPv4(10, 0, 0, 1)}, ExtKeyUsage: c.usages}
-		if got := unfitForMembers(cert, c.host); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := certificateProblem(cert, c.host); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("a certificate for 10.0.0.1 with usages %v, at %s: %q, want %q", c.usages, c.host, got, c.want)
 		}
 	}

@@ -17,12 +17,12 @@ func (fs *countingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 	return fs.FS.Create(name, category)
 }
 
-// TestFlushWaitsForLog: before a flush makes its file, the store calls Ahead and waits for it.
+// TestFlushWaitsForLog: before a flush makes its file, the store calls WaitForLog and waits for it.
 func TestFlushWaitsForLog(t *testing.T) {
 	fs := &countingFS{FS: vfs.NewMem()}
 	asked, made := 0, 0
 	o := Options{Dir: "store", FS: fs, Seed: 7, HeapMemory: true}
-	o.Ahead = func() { asked, made = asked+1, fs.made }
+	o.WaitForLog = func() { asked, made = asked+1, fs.made }
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

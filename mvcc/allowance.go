@@ -2,96 +2,91 @@ package mvcc
 
 import "errors"
 
-// A transaction panics with ErrAllowance if a change would exceed its Allowance. Nothing of that change is done by then, so Rollback to any
-// mark works.
+// A transaction panics with ErrAllowance if a change would exceed its Allowance. No part of that change has been made at that point, so Rollback to any mark works.
 var ErrAllowance = errors.New("mvcc: request makes more than it may")
 
-// changeCost is counted for each change, in addition to the lengths of its name and value. It stands for the memory that the change takes
-// until the request is applied, and afterwards. Whether a request in the log succeeds depends on it, so it never changes.
+// changeCost is charged for each change, in addition to the lengths of its name and value. It represents the memory that the change uses while the request is applied, and afterwards. Whether a request in the log succeeds depends on it, so it must never change.
 const changeCost = 1024
 
-// Allowance bounds what one request makes, in bytes. It counts lengths and numbers of changes, which are the same on every replica, and not
-// the memory in use.
+// Allowance limits how much one request writes, in bytes. It counts lengths and numbers of changes, which are the same on every replica, rather than the memory in use.
 type Allowance struct {
-	left   int64
-	beyond int64 // by how much Try has lowered left
+	remaining int64
+	withheld  int64 // the amount by which LimitAttempt lowered remaining
 
-	checkpoint func(bytes int) // see Checkpoints; may be nil
-	unchecked  int             // bytes since its last call
+	checkpoint      func(bytes int) // see SetCheckpoint; may be nil
+	sinceCheckpoint int             // bytes since the last call of checkpoint
 }
 
-// checkpointBytes is the distance between two checkpoints: about a thousand changes. Where a
-// transaction spills depends on it, so it never changes.
+// checkpointBytes is the distance between two checkpoints: about a thousand changes. It determines where a transaction spills, so it must never change.
 const checkpointBytes = 1 << 20
 
-// Checkpoints has fn called whenever another megabyte is taken. It gets the bytes of the change
-// that is about to be made, and may panic as Take does.
-func (a *Allowance) Checkpoints(fn func(bytes int)) { a.checkpoint = fn }
+// SetCheckpoint arranges for fn to be called after each megabyte charged. fn receives the size of the change that is about to be made, and may panic as Charge does.
+func (a *Allowance) SetCheckpoint(fn func(bytes int)) { a.checkpoint = fn }
 
-// Allocates announces n bytes that do not count for the allowance, but for its checkpoints.
-func (a *Allowance) Allocates(n int) {
+// NoteAllocation records n bytes that count toward the next checkpoint, but not against the allowance.
+func (a *Allowance) NoteAllocation(n int) {
 	if a == nil || a.checkpoint == nil {
 		return
 	}
-	if a.unchecked += n; a.unchecked >= checkpointBytes {
-		a.unchecked = 0
+	if a.sinceCheckpoint += n; a.sinceCheckpoint >= checkpointBytes {
+		a.sinceCheckpoint = 0
 		a.checkpoint(n)
 	}
 }
 
-// Allow returns an allowance of that many bytes.
-func Allow(bytes int64) Allowance { return Allowance{left: bytes} }
+// NewAllowance returns an allowance of the given number of bytes.
+func NewAllowance(bytes int64) Allowance { return Allowance{remaining: bytes} }
 
-// Try lowers the allowance to about that many changes of small elements.
-func (a *Allowance) Try(changes int64) {
-	if most := changes * (changeCost + bytesOfWeight); most < a.left {
-		a.left, a.beyond = most, a.left-most
+// LimitAttempt lowers the allowance for a bounded attempt, to about the given number of changes of small elements.
+func (a *Allowance) LimitAttempt(changes int64) {
+	if limit := changes * (changeCost + bytesPerWeight); limit < a.remaining {
+		a.remaining, a.withheld = limit, a.remaining-limit
 	}
 }
 
-// Failed reports whether more was taken than Try allowed.
-func (a *Allowance) Failed() bool { return a.beyond > 0 && a.left < 0 }
+// AttemptExceeded reports whether more was charged than LimitAttempt allowed.
+func (a *Allowance) AttemptExceeded() bool { return a.withheld > 0 && a.remaining < 0 }
 
-// expect ends a trial early if that many changes will be too many.
+// expect aborts a bounded attempt early if the given number of changes would exceed its limit.
 func (a *Allowance) expect(changes int) {
-	if a.beyond > 0 {
-		a.Needs(changes)
+	if a.withheld > 0 {
+		a.Require(changes)
 	}
 }
 
-// Needs panics as Take does if that many changes will be too many. A nil Allowance has no bound.
-func (a *Allowance) Needs(changes int) {
-	if a != nil && int64(changes)*changeCost > a.left {
-		a.left = -1
+// Require panics as Charge does if the given number of changes would exceed the allowance. A nil Allowance is unlimited.
+func (a *Allowance) Require(changes int) {
+	if a != nil && int64(changes)*changeCost > a.remaining {
+		a.remaining = -1
 		panic(ErrAllowance)
 	}
 }
 
-// Left returns how many bytes remain, as if there were no trial.
-func (a *Allowance) Left() int64 { return max(a.left+a.beyond, 0) }
+// Remaining returns how many bytes are left, ignoring the limit of a bounded attempt.
+func (a *Allowance) Remaining() int64 { return max(a.remaining+a.withheld, 0) }
 
-// Take counts n bytes, or panics with ErrAllowance if they are too many. A nil Allowance has no bound.
-func (a *Allowance) Take(n int) {
+// Charge deducts n bytes, or panics with ErrAllowance if too few remain. A nil Allowance is unlimited.
+func (a *Allowance) Charge(n int) {
 	if a == nil {
 		return
 	}
-	if a.left -= int64(n); a.left < 0 {
+	if a.remaining -= int64(n); a.remaining < 0 {
 		panic(ErrAllowance)
 	}
 	if a.checkpoint != nil {
-		a.Allocates(n)
+		a.NoteAllocation(n)
 	}
 }
 
-// Within counts the changes that follow against an allowance. Nil sets no limit.
-func (tx *Tx) Within(a *Allowance) { tx.allowance = a }
+// SetAllowance charges subsequent changes to an allowance. Nil means no limit.
+func (tx *Tx) SetAllowance(a *Allowance) { tx.allowance = a }
 
-// Allowance returns the allowance that Within set last.
+// Allowance returns the allowance last passed to SetAllowance.
 func (tx *Tx) Allowance() *Allowance { return tx.allowance }
 
-// takes counts that many changes, whose names and values have n bytes together, against the allowance.
-func (tx *Tx) takes(changes, n int) {
+// charge deducts a number of changes, whose names and values total n bytes, from the allowance.
+func (tx *Tx) charge(changes, n int) {
 	if tx.allowance != nil {
-		tx.allowance.Take(changes*changeCost + n)
+		tx.allowance.Charge(changes*changeCost + n)
 	}
 }

@@ -53,12 +53,12 @@ func TestAllowance(t *testing.T) {
 			for _, less := range []int{0, 1} {
 				var m Mark
 				tx.MarkIn(&m)
-				a := Allow(int64(c.cost - less))
-				tx.Within(&a)
+				a := NewAllowance(int64(c.cost - less))
+				tx.SetAllowance(&a)
 				if stopped := tooMuch(t, c.do); stopped != (less > 0) {
 					t.Errorf("%s with %d bytes of %d: stopped is %t", name, c.cost-less, c.cost, stopped)
 				}
-				tx.Within(nil)
+				tx.SetAllowance(nil)
 				if less > 0 && len(tx.Changes()) != m.changes {
 					t.Errorf("%s was stopped, and made a change", name)
 				}

@@ -13,41 +13,41 @@ import (
 
 // Batch holds the changes of one committed Raft batch. They reach Pebble together with the applied index.
 type Batch struct {
-	s    *Store
-	db   *pebble.Batch // nil between Commit and Begin
-	more *pebble.Batch // rows for which db has no room; nil when there are none
-	err  error         // of rows that were committed ahead of the batch
+	s        *Store
+	db       *pebble.Batch // nil between Commit and Begin
+	overflow *pebble.Batch // rows that do not fit into db; nil if there are none
+	err      error         // from committing overflow rows
 
-	ahead int // bytes of rows committed ahead
-	tx    Tx
-	meta  []metaRow
-	gone  []goneRow // records and rows that Commit deletes
+	overflowBytes int // bytes of overflow rows committed so far
+	tx            Tx
+	meta          []metaRow
+	deletions     []deletedRow // records and rows that Commit deletes
 
-	gathered []byte   // the value of the open chunk's row
-	chunk    chunk    // the open chunk; it has no records if none is open
-	last     Revision // its last record
-	wrote    int      // number of records gathered and freed, which bounds the cleaning in Commit
+	chunkBuf    []byte   // the value of the open chunk's row
+	chunk       chunk    // the open chunk; it has no records if none is open
+	lastInChunk Revision // the last record of the open chunk
+	recordCount int      // number of records added and freed, which bounds the cleaning in Commit
 }
 
-// goneRow names a record, or a v row.
-type goneRow struct {
+// deletedRow identifies a record or a v row.
+type deletedRow struct {
 	kind byte // p: all patches of the v row of rev
 	rev  Revision
 }
 
 type metaRow struct {
-	name    string
-	value   []byte
-	dropped bool
-	apart   bool // Meta does not show it
+	name     string
+	value    []byte
+	dropped  bool
+	uncached bool // Meta does not return it
 }
 
 // Names of the store's own m rows. Callers' names cannot begin with a zero byte.
 const (
-	metaFormat = "\x00format" // the version of the whole directory: see diskFormat
-	metaState  = "\x00state"  // see state
-	metaSeed   = "\x00seed"   // the key of the names' hash, big endian
-	metaAhead  = "\x00ahead"  // see newRow
+	metaFormat   = "\x00format" // the version of the whole directory: see diskFormat
+	metaState    = "\x00state"  // see state
+	metaSeed     = "\x00seed"   // the seed for hashing names, big endian
+	metaOverflow = "\x00ahead"  // see newRow
 )
 
 // Begin opens the batch. Only one is open at a time, and Begin returns the same object each time.
@@ -57,7 +57,7 @@ func (s *Store) Begin() *Batch {
 		panic(fmt.Sprintf("mvcc: a batch is open at revision %d", s.current))
 	}
 	b.db = s.db.NewBatch()
-	b.meta, b.gone, b.wrote, b.ahead = b.meta[:0], b.gone[:0], 0, 0
+	b.meta, b.deletions, b.recordCount, b.overflowBytes = b.meta[:0], b.deletions[:0], 0, 0
 	return b
 }
 
@@ -80,11 +80,10 @@ func (b *Batch) SetMeta(name string, value []byte) {
 	b.meta = append(b.meta, metaRow{name: name, value: bytes.Clone(value)})
 }
 
-// putMeta is SetMeta for a transaction. If the transaction before wrote the same row, as scripts do that ask for the time, only the last value is
-// stored.
+// putMeta is SetMeta for a transaction. If the previous transaction wrote the same row, as scripts that read the time do, only the last value is stored.
 func (b *Batch) putMeta(name, value []byte) {
 	if n := len(b.meta); n > 0 {
-		if last := &b.meta[n-1]; last.name == string(name) && !last.dropped && !last.apart {
+		if last := &b.meta[n-1]; last.name == string(name) && !last.dropped && !last.uncached {
 			last.value = append(last.value[:0], value...)
 			return
 		}
@@ -92,11 +91,10 @@ func (b *Batch) putMeta(name, value []byte) {
 	b.meta = append(b.meta, metaRow{name: string(name), value: bytes.Clone(value)})
 }
 
-// StoreMeta is SetMeta for a row whose owner has the value in memory. Meta does not show it, and after a start TakeMetas does. The value must not
-// change before Commit.
+// StoreMeta is SetMeta for a row whose owner already has the value in memory. Meta does not return it; after a restart TakeMetas does. The value must not change before Commit.
 func (b *Batch) StoreMeta(name string, value []byte) {
 	checkMeta(name)
-	b.meta = append(b.meta, metaRow{name: name, value: value, apart: true})
+	b.meta = append(b.meta, metaRow{name: name, value: value, uncached: true})
 }
 
 // DropMeta removes an m row with the batch.
@@ -111,8 +109,8 @@ func checkMeta(name string) {
 	}
 }
 
-// needFormat marks the directory as one that versions which know only lower formats cannot read.
-func (b *Batch) needFormat(format byte) {
+// requireFormat raises the directory's format, so that versions which know only lower formats refuse to open it.
+func (b *Batch) requireFormat(format byte) {
 	if b.s.format < format {
 		b.s.format = format
 		b.meta = append(b.meta, metaRow{name: metaFormat, value: []byte{format}})
@@ -130,7 +128,7 @@ func (b *Batch) Commit(applied uint64) error {
 		panic(fmt.Sprintf("mvcc: applied index %d follows %d", applied, last))
 	}
 	b.closeChunk()
-	if b.commitAhead(); b.err != nil {
+	if b.commitOverflow(); b.err != nil {
 		return fmt.Errorf("commit rows of batch %d: %w", applied, b.err)
 	}
 	b.removeDead()
@@ -147,10 +145,10 @@ func (b *Batch) Commit(applied uint64) error {
 		}
 		setMeta(b.db, m.name, m.value)
 	}
-	st := state{applied: applied, revision: s.current, compacted: s.compacted, chain: s.chain, made: s.made}
+	st := state{applied: applied, revision: s.current, compacted: s.compacted, chain: s.chain, flushSpaces: s.flushSpaces}
 	var buf [64]byte
 	setMeta(b.db, metaState, st.append(buf[:0]))
-	if err := b.give(b.db); err != nil {
+	if err := b.commitRows(b.db); err != nil {
 		return fmt.Errorf("commit batch %d: %w", applied, err)
 	}
 	b.db = nil
@@ -159,7 +157,7 @@ func (b *Batch) Commit(applied uint64) error {
 		for _, m := range b.meta {
 			if m.dropped {
 				delete(s.meta, m.name)
-			} else if !m.apart {
+			} else if !m.uncached {
 				s.meta[m.name] = m.value
 			}
 		}
@@ -167,30 +165,27 @@ func (b *Batch) Commit(applied uint64) error {
 	}
 	s.frontier.Store(s.chunks.frontier())
 	s.chunkBytes.Store(s.chunks.list.bytes())
-	s.chained.Store(s.chain)
+	s.publishedChain.Store(s.chain)
 	s.published.Store(s.current)
 	s.applied.Store(applied)
 	return nil
 }
 
-// rowsAtOnce is how many bytes of rows go to Pebble together. Pebble keeps a whole batch in memory, twice while that grows, and panics at 4
-// GB. Nine strings of the largest size, or a pipeline that copies one list often, would reach that.
-const rowsAtOnce = 16 << 20
+// pebbleBatchBytesMax is how many bytes of rows go into one Pebble batch. Pebble holds a whole batch in memory, twice while it grows, and panics at 4 GB. Nine strings of the maximum size, or a pipeline that copies one list many times, would reach that.
+const pebbleBatchBytesMax = 16 << 20
 
-// newRow begins the row of a record, chunk or large value of this batch. The row may reach Pebble before the rest of the batch. Then metaAhead
-// goes with it and names the main revision behind which such rows begin. If the process ends before the rest is written, the store ends at
-// that revision: the next start drops the rows (see dropUnfinished), and the entry is applied again.
+// newRow begins the row of a record, chunk or large value of this batch. The row may reach Pebble before the rest of the batch. In that case metaOverflow is written with it and holds the main revision after which such rows begin. If the process exits before the rest is written, the store ends at that revision: the next startup drops the rows (see dropUnfinished), and the entry is applied again.
 func (b *Batch) newRow(kind byte, rev Revision, length int) *pebble.DeferredBatchOp {
-	to, most := b.db, b.s.o.rowsAtOnce
-	if to.Len()+length > most {
-		if b.more != nil && b.more.Len()+length > most {
-			b.commitAhead()
+	to, limit := b.db, b.s.o.pebbleBatchBytesMax
+	if to.Len()+length > limit {
+		if b.overflow != nil && b.overflow.Len()+length > limit {
+			b.commitOverflow()
 		}
-		if b.more == nil {
-			b.more = b.s.db.NewBatchWithSize(length + aheadRoom)
-			setMeta(b.more, metaAhead, binary.BigEndian.AppendUint64(nil, b.s.published.Load()))
+		if b.overflow == nil {
+			b.overflow = b.s.db.NewBatchWithSize(length + overflowSlack)
+			setMeta(b.overflow, metaOverflow, binary.BigEndian.AppendUint64(nil, b.s.published.Load()))
 		}
-		to = b.more
+		to = b.overflow
 	}
 	return beginRow(to, kind, rev, length)
 }
@@ -201,29 +196,29 @@ func beginRow(b *pebble.Batch, kind byte, rev Revision, length int) *pebble.Defe
 	return op
 }
 
-// aheadRoom is the space that Batch.more needs in addition to a value.
-const aheadRoom = 128
+// overflowSlack is the capacity that Batch.overflow needs in addition to a value.
+const overflowSlack = 128
 
-// commitAhead commits the rows in Batch.more. Commit returns its error.
-func (b *Batch) commitAhead() {
-	if b.more != nil && b.err == nil {
-		b.ahead += b.more.Len()
-		b.err = b.give(b.more)
+// commitOverflow commits the rows in Batch.overflow. Any error is returned by Commit.
+func (b *Batch) commitOverflow() {
+	if b.overflow != nil && b.err == nil {
+		b.overflowBytes += b.overflow.Len()
+		b.err = b.commitRows(b.overflow)
 	}
-	b.more = nil
+	b.overflow = nil
 }
 
-// give commits rows to Pebble without waiting for the disk.
-func (b *Batch) give(rows *pebble.Batch) error {
-	b.s.touched.Add(int64(rows.Len()) + rowTouched*int64(rows.Count()))
+// commitRows commits rows to Pebble without waiting for the disk.
+func (b *Batch) commitRows(rows *pebble.Batch) error {
+	b.s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
 	return errors.Join(rows.Commit(pebble.NoSync), rows.Close())
 }
 
 // Bytes returns how much the batch has written so far, with an estimate for its deletions.
 func (b *Batch) Bytes() int {
-	n := b.ahead + b.db.Len() + len(b.gone)*rowTouched
-	if b.more != nil {
-		n += b.more.Len()
+	n := b.overflowBytes + b.db.Len() + len(b.deletions)*memtableRowOverhead
+	if b.overflow != nil {
+		n += b.overflow.Len()
 	}
 	return n
 }
@@ -243,20 +238,20 @@ func finish(op *pebble.DeferredBatchOp) {
 	}
 }
 
-// remove deletes a record, or a row that was written once. After a start, the v row of a version may be gone already; deleting it again does
-// no harm.
-func (b *Batch) remove(kind byte, rev Revision) { b.gone = append(b.gone, goneRow{kind, rev}) }
+// remove deletes a record, or a row that was written only once. After a restart, the v row of a version may already be gone; deleting it again is harmless.
+func (b *Batch) remove(kind byte, rev Revision) {
+	b.deletions = append(b.deletions, deletedRow{kind, rev})
+}
 
-// goneKeptMax is how much room for deletions one batch leaves to the next.
-const goneKeptMax = 64 << 10
+// deletionsReuseMax is the largest capacity of Batch.deletions that is reused for the next batch.
+const deletionsReuseMax = 64 << 10
 
-// removeRows hands the deletions to Pebble in the order of the rows. Compaction frees versions in the order in which they were superseded,
-// which is not the order of their revisions. Sorted, each deletion finds its place in the memtable next to the one before.
+// removeRows passes the deletions to Pebble in row order. Compaction frees versions in the order in which they were superseded, which is not the order of their revisions. When sorted, each deletion lands in the memtable next to the previous one.
 func (b *Batch) removeRows() {
-	slices.SortFunc(b.gone, func(x, y goneRow) int {
+	slices.SortFunc(b.deletions, func(x, y deletedRow) int {
 		return cmp.Or(cmp.Compare(x.kind, y.kind), x.rev.Compare(y.rev))
 	})
-	for _, g := range b.gone {
+	for _, g := range b.deletions {
 		if g.kind == 'p' {
 			b.removePatches(g.rev)
 			continue
@@ -265,7 +260,7 @@ func (b *Batch) removeRows() {
 		appendRowKey(op.Key[:0], g.kind, g.rev)
 		finish(op)
 	}
-	if b.gone = b.gone[:0]; cap(b.gone) > goneKeptMax {
-		b.gone = nil
+	if b.deletions = b.deletions[:0]; cap(b.deletions) > deletionsReuseMax {
+		b.deletions = nil
 	}
 }

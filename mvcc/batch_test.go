@@ -12,7 +12,7 @@ import (
 // TestBatchStaysSmall: Pebble panics at a batch of 4 GB, and an entry of a few kilobytes can reach that by copying a large collection often.
 func TestBatchStaysSmall(t *testing.T) {
 	s := newStore(t)
-	s.o.rowsAtOnce = 20_000
+	s.o.pebbleBatchBytesMax = 20_000
 	b := s.Begin()
 	s.Lock()
 	for i := range 100 {
@@ -27,8 +27,8 @@ func TestBatchStaysSmall(t *testing.T) {
 	if n := b.Bytes(); n < 10_000_000 {
 		t.Errorf("%d bytes written, want more than 10 MB", n)
 	}
-	if n := b.db.Len() + b.more.Len(); n > 2*s.o.rowsAtOnce {
-		t.Errorf("%d bytes in memory, where %d go to Pebble at once", n, s.o.rowsAtOnce)
+	if n := b.db.Len() + b.overflow.Len(); n > 2*s.o.pebbleBatchBytesMax {
+		t.Errorf("%d bytes in memory, where %d go to Pebble at once", n, s.o.pebbleBatchBytesMax)
 	}
 	if err := b.Commit(1); err != nil {
 		t.Fatal(err)
@@ -51,9 +51,9 @@ func TestHistoryCountsBytes(t *testing.T) {
 	}
 }
 
-// TestRefoundWithinABatch: rows of an unfinished batch are not part of the base of the new log.
-func TestRefoundWithinABatch(t *testing.T) {
-	o := Options{Dir: "store", FS: vfs.NewMem(), rowsAtOnce: 1}
+// TestResetForNewLogWithinABatch: rows of an unfinished batch are not part of the base of the new log.
+func TestResetForNewLogWithinABatch(t *testing.T) {
+	o := Options{Dir: "store", FS: vfs.NewMem(), pebbleBatchBytesMax: 1}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestRefoundWithinABatch(t *testing.T) {
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if err := Refound(o, 1000, func(map[string][]byte) error { return nil }); err != nil {
+	if err := ResetForNewLog(o, 1000, func(map[string][]byte) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if s, err = Open(o); err != nil {

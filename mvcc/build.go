@@ -17,13 +17,12 @@ type sortItem struct {
 }
 
 const (
-	buckets   = 1 << 16 // by the top 16 bits of the prefix
-	sortJobs  = 16
-	sortFirst = unsafe.Sizeof(sortItem{})
+	buckets      = 1 << 16 // by the top 16 bits of the prefix
+	sortJobs     = 16
+	sortItemSize = unsafe.Sizeof(sortItem{})
 )
 
-// buildTrees fills the trees of all keyspaces. It sorts the handles first and appends each behind all others, since inserts at random
-// places would take two microseconds each.
+// buildTrees fills the trees of all keyspaces. It sorts the handles first and appends them in order, since inserts at random positions would take two microseconds each.
 func (s *Store) buildTrees() {
 	counts := map[Keyspace]int{}
 	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {
@@ -48,7 +47,7 @@ func (s *Store) buildTrees() {
 }
 
 func scratchItems(a *slab.Arena, n int) []sortItem {
-	return unsafe.Slice((*sortItem)(a.Pointer(a.Alloc(n*int(sortFirst)))), n)
+	return unsafe.Slice((*sortItem)(a.Pointer(a.Alloc(n*int(sortItemSize)))), n)
 }
 
 // sortKeys sorts handles of one keyspace by key: first into buckets, then within each bucket.

@@ -8,9 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A cell is the newest version of one key, in a slab: the header below, followed by the key's bytes. Its handle (a slab reference of 32 bits)
-// is the key's Ref. The handle stays the same until the key is forgotten, since a new value goes to a slot of its own. A key of 16 bytes takes
-// 88.
+// A cell is the newest version of one key, stored in a slab: the header below, followed by the key's bytes. Its handle (a 32-bit slab reference) is the key's Ref. The handle stays the same until the key is removed from the index, since each value has its own slot. A cell with a 16-byte key takes 88 bytes.
 type cell struct {
 	modMain    uint64
 	createMain uint64
@@ -20,14 +18,14 @@ type cell struct {
 	modSub     uint32
 	createSub  uint32
 	valueLen   uint32
-	past       uint32 // newest superseded version; 0 if none is kept
+	history    uint32 // newest superseded version; 0 if none is retained
 	keyspace   uint32
 	access     uint32 // atomic: accessTouched and the caller's clock
 	keyLen     uint16
 	typ        uint8
 	hint       uint8
 	flags      uint8
-	head       [3]byte // the key begins here and continues behind the struct
+	head       [3]byte // the key begins here and continues after the struct
 }
 
 const (
@@ -47,8 +45,7 @@ const (
 	// that row: see largePrefix.
 	inlineMax = 256
 
-	// largePrefix is the length of what stands before a large value in its slot: the main and sub of the v row, and at patchesAt the cost of
-	// its patches. The slot of a cold value has the prefix alone.
+	// largePrefix is the length of the header before a large value in its slot: the main and sub revision of the v row, and at patchesAt the cost of its patches. The slot of a cold value contains only this header.
 	largePrefix = 16
 	patchesAt   = 12
 
@@ -57,21 +54,20 @@ const (
 
 // heap is the memory of the index: cells, values, superseded versions.
 type heap struct {
-	cells    *slab.Arena
-	values   *slab.Arena
-	pastSlab *slab.Arena
-	tables   *slab.Arena
-	colls    *slab.Arena
-	leaves   *slab.Arena
-	forest   *ranked.Forest // of the elements of collections
+	cells       *slab.Arena
+	values      *slab.Arena
+	historySlab *slab.Arena
+	tables      *slab.Arena
+	colls       *slab.Arena
+	leaves      *slab.Arena
+	forest      *ranked.Forest // of the elements of collections
 
-	heldValues *heldValues
+	pinnedValues *pinnedValues
 
-	compacted uint64 // no view is below; raised before anything goes
-	near      uint32 // the cell that seek found last; 0 if none, or if it is gone
+	compacted uint64 // no view is below this revision; raised before anything is freed
+	lastFound uint32 // the cell that seek found last; 0 if there is none or it was freed
 
-	// expected has the cells that seek will probably be asked for next, in order; 0 stands for a key without one. It is a part of prefetched.
-	// Invariant: none of these cells has been freed.
+	// expected holds the cells that seek will probably look for next, in order; 0 stands for a key without a cell. It is a slice of prefetched. Invariant: none of these cells has been freed.
 	expected   []uint32
 	prefetched [PrefetchMax]uint32
 }
@@ -79,20 +75,20 @@ type heap struct {
 func newHeap(o *Options) heap {
 	onHeap := o.HeapMemory
 	h := heap{
-		cells:    slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		values:   slab.New(slab.Options{Heap: onHeap, Background: o.Background}),
-		pastSlab: slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		tables:   slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		colls:    slab.New(slab.Options{Narrow: true, Heap: onHeap}),
-		leaves:   slab.New(slab.Options{Narrow: true, Heap: onHeap}),
+		cells:       slab.New(slab.Options{Narrow: true, Heap: onHeap}),
+		values:      slab.New(slab.Options{Heap: onHeap, Background: o.Background}),
+		historySlab: slab.New(slab.Options{Narrow: true, Heap: onHeap}),
+		tables:      slab.New(slab.Options{Narrow: true, Heap: onHeap}),
+		colls:       slab.New(slab.Options{Narrow: true, Heap: onHeap}),
+		leaves:      slab.New(slab.Options{Narrow: true, Heap: onHeap}),
 	}
 	h.forest = ranked.New(h.leaves, h.values)
-	h.heldValues = &heldValues{readers: map[slab.Ref][]*HeldValue{}}
+	h.pinnedValues = &pinnedValues{readers: map[slab.Ref][]*PinnedValue{}}
 	return h
 }
 
 func (h *heap) release() {
-	for _, a := range []*slab.Arena{h.cells, h.values, h.pastSlab, h.tables, h.colls, h.leaves} {
+	for _, a := range []*slab.Arena{h.cells, h.values, h.historySlab, h.tables, h.colls, h.leaves} {
 		a.Release()
 	}
 }
@@ -130,7 +126,7 @@ func (h *heap) key(c *cell) []byte {
 	return h.values.Bytes(slab.Ref(getUint64(inside)), int(getUint32(inside[8:])))
 }
 
-// freeCell forgets a cell and its value.
+// freeCell frees a cell and its value.
 func (h *heap) freeCell(ref uint32) {
 	c := h.cell(ref)
 	h.freeValue(c)
@@ -139,8 +135,8 @@ func (h *heap) freeCell(ref uint32) {
 		h.values.Free(slab.Ref(getUint64(inside)))
 	}
 	c.flags = 0
-	if h.near == ref {
-		h.near = 0
+	if h.lastFound == ref {
+		h.lastFound = 0
 	}
 	h.expected = nil
 	h.cells.Free(slab.Ref(ref))
@@ -240,7 +236,7 @@ func (h *heap) valueRow(c *cell) Revision {
 
 // freeValue frees the slot of the cell's value, if it has one.
 func (h *heap) freeValue(c *cell) {
-	if c.hasSlot() && (!c.large() || !h.heldValues.keeps(slab.Ref(c.value))) {
+	if c.hasSlot() && (!c.large() || !h.pinnedValues.deferFree(slab.Ref(c.value))) {
 		h.values.Free(slab.Ref(c.value))
 	}
 	c.value, c.valueLen = 0, 0
@@ -267,7 +263,7 @@ func (h *heap) item(ref uint32, c *cell) (it Item) {
 	return it
 }
 
-// fill makes it the item of a cell's own version. An Item is large, so it is filled in place and not returned.
+// fill sets it to the cell's current version. An Item is large, so it is filled in place rather than returned.
 func (h *heap) fill(it *Item, ref uint32, c *cell) {
 	it.Attr, it.Ref, it.Key = c.attr(), Ref(ref), h.key(c)
 	it.Create, it.Mod, it.Version = c.create(), c.mod(), c.version

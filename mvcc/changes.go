@@ -11,30 +11,29 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// The log of changes is on disk already: above the compacted revision no record has been removed, so the records in their order are the
-// whole history. The index adds what a record does not say, and has it for every revision above the compacted one:
+// The change feed needs no storage of its own: no record above the compacted revision has been removed, so the records in order are the complete history. The index supplies what a record does not contain, for every revision above the compacted one:
 //
 //	HSET user:7 name Ada   at 3    put user:7, a collection      element of the collection 3-0: name Ada
 //	RENAME user:7 u        at 4    tombstone user:7, moved       put u, the collection 3-0
 //	HSET u name Bob        at 5    element of the collection 3-0: name Bob
 //
-// An element's record names its collection, but not the key. The past that ended with this change tells which key had the collection then.
+// An element's record names its collection, but not the key. The old version that this change superseded records which key owned the collection at the time.
 
-// Logged is one change in the log. Its byte strings are valid until the function that received it returns.
-type Logged struct {
+// FeedChange is one change in the change feed. Its byte strings are valid until the function that received it returns.
+type FeedChange struct {
 	Kind     ChangeKind
 	Rev      Revision
 	Database uint32 // where the change happened
 	Key      []byte // nil for ChangeBind
 	Attr     Attr   // the new attributes for ChangePut; only the key's Type for a change of an element
 
-	Value    []byte // of a string: the whole value, or with Part the bytes that were written at Offset
-	Part     bool
-	Offset   int
-	Length   int  // length of the whole string, if Part is set
-	SameAttr bool // ChangePut: only Attr changed
-	Made     bool // ChangePut: the key got a new collection, which is still empty
-	Moved    bool // ChangeDelete: the next change gives the value to another key
+	Value         []byte // for a string: the whole value or, if Partial is set, the bytes written at Offset
+	Partial       bool
+	Offset        int
+	Length        int  // length of the whole string, if Partial is set
+	AttrOnly      bool // ChangePut: only Attr changed
+	NewCollection bool // ChangePut: the key got a new collection, which is still empty
+	Moved         bool // ChangeDelete: the next change gives the value to another key
 
 	// ChangePut: the previous name of a value that was renamed or moved; nil for any other change.
 	// ChangeBind: the database with which this one was exchanged, unless Dropped is set.
@@ -42,59 +41,55 @@ type Logged struct {
 	FromDatabase uint32
 	Dropped      bool // ChangeBind: the database was emptied
 
-	Element Element // the element that was put, or the place of one that was removed
-	Cut     bool    // ChangeElementDelete: all elements in front of this one were removed too,
-	Last    bool    // or, if Last is set, all behind it
-	Names   []byte  // for an element of a stream: the result of ChangeReader.Look
+	Element Element // the element that was put, or the position of one that was removed
+	Trimmed bool    // ChangeElementDelete: all elements before this one were removed too,
+	Last    bool    // or, if Last is set, all after it
+	Names   []byte  // for a stream entry: the result of ChangeReader.FieldNames
 
-	Note bool // it is no change, but a note: see Tx.Note. Key is its name, and Value its text
+	Note bool // a note rather than a change: see Tx.Note. Key is its name and Value its text
 
-	Had bool   // the key, or the element, existed before
-	Was []byte // its previous value, if it was a string or an element and ChangeReader.Old is set
+	Existed  bool   // the key, or the element, existed before
+	OldValue []byte // the previous value of a string or element, if ChangeReader.WithOldValues is set
 
-	now       record // the record of the change
-	drafted   bool   // the value was a draft
-	fromSpace Keyspace
-	old       Revision // revision of the superseded record
+	rec         record // the record of the change
+	fromStaging bool   // the value came from a staged key
+	fromSpace   Keyspace
+	old         Revision // revision of the superseded record
 }
 
-// ChangeReader reads the log of changes. It is for one goroutine, which holds no lock of the store.
+// ChangeReader reads the change feed. It is used by one goroutine, which must not hold the store's lock.
 type ChangeReader struct {
-	Store *Store
-	Old   bool // fill in Logged.Was
-	Keys  bool // leave out the values of strings
-	Notes bool // pass notes on too
+	Store         *Store
+	WithOldValues bool // fill in FeedChange.OldValue
+	KeysOnly      bool // omit the values of strings
+	WithNotes     bool // also return notes
 
-	// Look returns what a reader needs to understand an element that was put into a stream. It finds that in the stream's side (see
-	// side.go). It runs with the store's lock held for reading, and its result must stay valid without the lock.
-	Look func(e *Element, side Tree) []byte
+	// FieldNames returns what a reader needs to decode an entry that was added to a stream. It finds that in the stream's metadata (see stream_meta.go). It runs with the store's read lock held, and its result must stay valid after the lock is released.
+	FieldNames func(e *Element, meta Tree) []byte
 
-	copies *Choice // of Store.Copy, which needs the sides of streams too
+	copyFilter *KeyFilter // set by Store.Copy, which also needs stream metadata
 
-	rows  []Logged // read from disk, but without the names of their keys so far
-	bytes []byte   // the records of rows
-	keys  []byte
-	prior record // the record before the next one, if both are of the same revision
+	pending []FeedChange // changes read from disk whose keys are not resolved yet
+	bytes   []byte       // the records of pending
+	keys    []byte
+	prior   record // the previous record, if it has the same main revision as the next one
 
-	last      Revision   // of the last record
-	adoptions []adoption // of its main revision: see drafts.go
-	shown     bool       // the present Read has passed a change to its function
+	last      Revision   // revision of the last record
+	adoptions []adoption // in the main revision of last: see staging.go
+	emitted   bool       // the current Read has passed a change to its callback
 
-	binding   Keyspace // the keyspace that databaseOf looked up last,
-	database  uint32   // and its database at that time
-	isBinding bool
+	binding       Keyspace // the keyspace that databaseOf looked up last,
+	database      uint32   // and its database at that time
+	bindingCached bool
 }
 
-// changesAtOnce is how many changes are completed under one hold of the lock, which takes about ten microseconds.
-const changesAtOnce = 64
+// changesPerLock is how many changes are resolved per acquisition of the lock, which takes about ten microseconds.
+const changesPerLock = 64
 
-// Read calls fn with the changes after a revision, in order. It stops at the end of a main revision once it has passed at least n changes,
-// or records of at least size bytes. It returns the last main revision whose changes were all passed to fn. Changes of the side of a stream
-// are left out.
+// Read calls fn with the changes after a revision, in order. It stops at the end of a main revision once it has passed at least n changes, or records of at least size bytes. It returns the last main revision whose changes were all passed to fn. Changes to stream metadata are omitted.
 //
-// Read returns ErrCompacted if some of the changes are gone, possibly after fn was called for others, and ErrFuture if the revision has not
-// happened yet.
-func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error) (to uint64, err error) {
+// Read returns ErrCompacted if some of the changes have been compacted, possibly after fn was called for others, and ErrFuture if the revision does not exist yet.
+func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) error) (to uint64, err error) {
 	s := c.Store
 	last := s.Revision() // read before the snapshot is taken, so the snapshot has everything up to this revision
 	switch {
@@ -105,7 +100,7 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error)
 	}
 	db := s.db.NewSnapshot()
 	defer func() { err = errors.Join(err, db.Close()) }()
-	if err := s.hasAfter(db, after); err != nil {
+	if err := s.checkRetainedAfter(db, after); err != nil {
 		return 0, err
 	}
 	from := after.Main
@@ -117,20 +112,20 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error)
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
-	c.rows, c.bytes, c.prior, c.isBinding = c.rows[:0], c.bytes[:0], record{}, false
-	c.adoptions, c.shown = nil, false
+	c.pending, c.bytes, c.prior, c.bindingCached = c.pending[:0], c.bytes[:0], record{}, false
+	c.adoptions, c.emitted = nil, false
 	seen, used, at := 0, 0, from
 	err = rows.each(func(rev Revision, b []byte) error {
 		if rev.Main < from {
 			return nil
 		}
 		if rev.Main != at {
-			adopted, err := c.handAdopted(db, after, fn)
+			adopted, err := c.emitAdopted(db, after, fn)
 			if err != nil {
 				return err
 			}
 			if seen += adopted; seen >= n || used >= size {
-				if err := c.hand(db, fn); err != nil || c.shown { // callers take a read without changes for the end of the log
+				if err := c.emit(db, fn); err != nil || c.emitted { // callers treat a read without changes as the end of the feed
 					return cmp.Or(err, errEnough)
 				}
 				seen, used = 0, 0
@@ -140,31 +135,31 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*Logged) error)
 		added, err := c.add(rev, after, b)
 		if added {
 			seen, used = seen+1, used+len(b)
-			if r := &c.prior; c.copies != nil && r.flags&flagFarRow == 0 && c.copies.wants(r.key) {
+			if r := &c.prior; c.copyFilter != nil && r.flags&flagFarRow == 0 && c.copyFilter.wants(r.key) {
 				used += r.length // a page holds all of its values at once
 			}
 		}
-		if err == nil && len(c.rows) == changesAtOnce {
-			err = c.hand(db, fn)
+		if err == nil && len(c.pending) == changesPerLock {
+			err = c.emit(db, fn)
 		}
 		return err
 	})
 	if err == nil {
 		at = last
-		_, err = c.handAdopted(db, after, fn)
+		_, err = c.emitAdopted(db, after, fn)
 	} else if errors.Is(err, errEnough) {
 		err = nil
 	}
 	if err == nil {
-		err = c.hand(db, fn)
+		err = c.emit(db, fn)
 	}
 	return at, err
 }
 
 var errEnough = errors.New("mvcc: enough changes")
 
-// hasAfter returns ErrCompacted if changes after a revision are gone. A reader that knows the whole compacted revision misses none.
-func (s *Store) hasAfter(db pebble.Reader, after Revision) error {
+// checkRetainedAfter returns ErrCompacted if changes after a revision have been compacted. A reader that has seen the whole compacted revision misses none.
+func (s *Store) checkRetainedAfter(db pebble.Reader, after Revision) error {
 	compacted := s.Compacted() // read after the snapshot was taken: records that are missing there were compacted before
 	if after.Main != compacted || after.Sub == math.MaxUint32 || compacted == 0 {
 		if after.Main < compacted {
@@ -243,8 +238,7 @@ func (w *recordRows) each(fn func(rev Revision, record []byte) error) error {
 	return nil
 }
 
-// add decodes a record and appends its change to c.rows, unless readers are not told of it. The record before it in the same revision tells
-// what was renamed or exchanged.
+// add decodes a record and appends its change to c.pending, unless the change is hidden from readers. The previous record of the same revision identifies what was renamed or swapped.
 func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error) {
 	from := len(c.bytes)
 	c.bytes = append(c.bytes, b...) // append may move the bytes, but earlier records stay valid in the old array
@@ -254,19 +248,19 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	}
 	prior := c.prior
 	c.prior, c.last = r, rev
-	if prior.leavesDrafts() && r.attr.Type != String {
+	if prior.leavesStaging() && r.attr.Type != String {
 		c.adoptions = append(c.adoptions, adoption{r.keyspace, bytes.Clone(r.key)})
 	}
-	if rev.Compare(after) <= 0 || r.ofSide() && c.copies == nil {
+	if rev.Compare(after) <= 0 || r.isStreamMeta() && c.copyFilter == nil {
 		return false, nil
 	}
-	l := Logged{Rev: rev, now: r, Key: r.key, Attr: r.attr}
+	l := FeedChange{Rev: rev, rec: r, Key: r.key, Attr: r.attr}
 	switch r.kind {
 	case kindPut:
 		l.Kind = ChangePut
-		l.drafted = prior.leavesDrafts()
-		l.Made = r.collection == rev || l.drafted && r.attr.Type != String
-		if !prior.leavesDrafts() && prior.kind == kindTombstone && prior.flags&flagMoved != 0 {
+		l.fromStaging = prior.leavesStaging()
+		l.NewCollection = r.collection == rev || l.fromStaging && r.attr.Type != String
+		if !prior.leavesStaging() && prior.kind == kindTombstone && prior.flags&flagMoved != 0 {
 			l.From, l.fromSpace = prior.key, prior.keyspace
 		}
 	case kindTombstone:
@@ -275,52 +269,52 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 		l.Kind, l.Database, l.Dropped = ChangeBind, r.database, r.dropped != 0
 		if !l.Dropped {
 			if prior.kind != kindBind || prior.dropped != 0 || prior.flags&flagSecond != 0 {
-				return false, nil // the first record of an exchange, which the second one completes
+				return false, nil // the first record of a swap, which the second one completes
 			}
 			c.prior.flags |= flagSecond
 			l.FromDatabase = prior.database
 		}
-	case kindElement, kindSide:
+	case kindElement, kindStreamMeta:
 		l.Kind, l.Element = ChangeElementPut, r.element
-	case kindNoElement, kindNoSide:
+	case kindElementRemoved, kindStreamMetaRemoved:
 		l.Kind, l.Element = ChangeElementDelete, r.element
-	case kindCut:
+	case kindTrim:
 		l.Kind, l.Element = ChangeElementDelete, r.element
-		l.Cut, l.Last = true, r.flags&flagLast != 0
+		l.Trimmed, l.Last = true, r.flags&flagLast != 0
 	default:
 		return false, fmt.Errorf("record %v: %w", rev, errRecord)
 	}
-	c.rows = append(c.rows, l)
+	c.pending = append(c.pending, l)
 	return true, nil
 }
 
-// flagSecond marks the second record of an exchange of databases. It is set in memory only.
+// flagSecond marks the second record of a database swap. It is set in memory only.
 const flagSecond = 1 << 7
 
-// hand completes the changes that were read and calls fn with each.
-func (c *ChangeReader) hand(db pebble.Reader, fn func(*Logged) error) error {
-	if len(c.rows) == 0 {
+// emit resolves the pending changes and calls fn with each.
+func (c *ChangeReader) emit(db pebble.Reader, fn func(*FeedChange) error) error {
+	if len(c.pending) == 0 {
 		return nil
 	}
-	if err := c.name(); err != nil {
+	if err := c.resolve(); err != nil {
 		return err
 	}
-	for i := range c.rows {
-		l := &c.rows[i]
-		if l.Database == DraftDatabase && !(c.Notes && l.readNote()) {
+	for i := range c.pending {
+		l := &c.pending[i]
+		if l.Database == StagingDatabase && !(c.WithNotes && l.readNote()) {
 			continue
 		}
 		if err := c.load(db, l); err != nil {
 			return err
 		}
-		c.shown = true
+		c.emitted = true
 		if err := fn(l); err != nil {
 			return err
 		}
 	}
-	clear(c.rows)
-	c.rows, c.bytes = c.rows[:0], c.bytes[:0]
-	if cap(c.bytes) > changesKeptMax {
+	clear(c.pending)
+	c.pending, c.bytes = c.pending[:0], c.bytes[:0]
+	if cap(c.bytes) > changesReuseMax {
 		c.bytes = nil
 	}
 	if c.prior.kind != 0 { // its key aliases c.bytes, which the next records overwrite
@@ -329,53 +323,53 @@ func (c *ChangeReader) hand(db pebble.Reader, fn func(*Logged) error) error {
 	return nil
 }
 
-// changesKeptMax is how many bytes of buffer for records a reader keeps.
-const changesKeptMax = 1 << 20
+// changesReuseMax is the largest record buffer, in bytes, that a reader reuses.
+const changesReuseMax = 1 << 20
 
-// name fills in the keys of elements, the databases, and the superseded revisions.
-func (c *ChangeReader) name() error {
+// resolve fills in the keys of elements, the databases, and the superseded revisions.
+func (c *ChangeReader) resolve() error {
 	s := c.Store
 	s.RLock()
 	defer s.RUnlock()
-	first := c.rows[0].Rev
+	first := c.pending[0].Rev
 	if first.Main <= s.compacted {
 		return ErrCompacted
 	}
 	c.keys = c.keys[:0]
-	at := s.pasts.before(func(ref uint32) bool { return s.past(ref).to().Compare(first) >= 0 })
-	for i := range c.rows {
-		l := &c.rows[i]
+	at := s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).to().Compare(first) >= 0 })
+	for i := range c.pending {
+		l := &c.pending[i]
 		if l.Kind == ChangeBind {
-			c.isBinding = false
+			c.bindingCached = false
 			continue
 		}
-		var p *past
-		for ; at < s.pasts.len; at++ {
-			if p = s.past(s.pasts.at(at)); p.to().Compare(l.Rev) >= 0 {
+		var p *oldVersion
+		for ; at < s.oldVersions.len; at++ {
+			if p = s.oldVersion(s.oldVersions.at(at)); p.to().Compare(l.Rev) >= 0 {
 				break
 			}
 		}
 		if p != nil && p.to() != l.Rev {
-			if l.now.ofElement() && p.toMain == l.Rev.Main && s.ofDraft(s.pasts.at(at)) { // it has no past: see FillDraft
-				l.Database = DraftDatabase
+			if l.rec.isElementChange() && p.toMain == l.Rev.Main && s.isStagedElement(s.oldVersions.at(at)) { // it has no old version: see FillStaged
+				l.Database = StagingDatabase
 				continue
 			}
 			p = nil
 		}
-		if p != nil && p.flags&pastAbsent == 0 {
-			l.Had, l.old = true, p.from()
+		if p != nil && p.flags&oldAbsent == 0 {
+			l.Existed, l.old = true, p.from()
 		}
-		ks := l.now.keyspace
-		if l.now.ofElement() {
-			if p == nil || p.flags&pastElement == 0 {
+		ks := l.rec.keyspace
+		if l.rec.isElementChange() {
+			if p == nil || p.flags&oldIsElement == 0 {
 				return fmt.Errorf("change %v of an element is of no key: %w", l.Rev, errRecord)
 			}
-			e := s.elementPast(s.pasts.at(at))
+			e := s.oldElement(s.oldVersions.at(at))
 			cell := s.cell(e.cell)
 			ks = Keyspace(cell.keyspace)
-			l.Key = c.keep(s.key(cell))
-			if l.Kind == ChangeElementPut && l.Attr.Type == Stream && c.Look != nil {
-				l.Names = c.Look(&l.Element, Tree{f: s.forest, root: s.collection(e.owner).scores})
+			l.Key = c.cloneKey(s.key(cell))
+			if l.Kind == ChangeElementPut && l.Attr.Type == Stream && c.FieldNames != nil {
+				l.Names = c.FieldNames(&l.Element, Tree{f: s.forest, root: s.collection(e.owner).secondary})
 			}
 		}
 		l.Database = c.databaseOf(ks, l.Rev)
@@ -386,8 +380,8 @@ func (c *ChangeReader) name() error {
 	return nil
 }
 
-// keep returns a copy of b that stays valid until fn has seen the changes.
-func (c *ChangeReader) keep(b []byte) []byte {
+// cloneKey returns a copy of b that stays valid until fn has seen the changes.
+func (c *ChangeReader) cloneKey(b []byte) []byte {
 	from := len(c.keys)
 	c.keys = append(c.keys, b...)
 	return c.keys[from:len(c.keys):len(c.keys)]
@@ -395,8 +389,8 @@ func (c *ChangeReader) keep(b []byte) []byte {
 
 // databaseOf returns the database that was bound to a keyspace at a revision.
 func (c *ChangeReader) databaseOf(ks Keyspace, at Revision) uint32 {
-	if !c.isBinding || c.binding != ks {
-		c.binding, c.database, c.isBinding = ks, c.Store.databaseOf(ks, at), true
+	if !c.bindingCached || c.binding != ks {
+		c.binding, c.database, c.bindingCached = ks, c.Store.databaseOf(ks, at), true
 	}
 	return c.database
 }
@@ -417,34 +411,34 @@ func (x *index) databaseOf(ks Keyspace, at Revision) uint32 {
 }
 
 // load reads the value that a change gave to a string, and the previous value if it is wanted.
-func (c *ChangeReader) load(db pebble.Reader, l *Logged) (err error) {
-	if c.Keys && !l.Note || c.copies != nil && !c.copies.wants(l.Key) {
+func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
+	if c.KeysOnly && !l.Note || c.copyFilter != nil && !c.copyFilter.wants(l.Key) {
 		return nil
 	}
-	r := &l.now
+	r := &l.rec
 	if l.Kind == ChangePut && l.Attr.Type == String {
 		if l.Value = r.value; r.length > inlineMax {
 			err = c.loadLarge(db, l)
 		}
 	}
-	if err != nil || !c.Old || !l.Had {
+	if err != nil || !c.WithOldValues || !l.Existed {
 		return err
 	}
 	was, err := c.Store.readRecordOf(db, l.old)
 	switch {
 	case err != nil:
-		return gone(err)
+		return missingAsCompacted(err)
 	case was.putsElement():
-		l.Was = was.element.Value
+		l.OldValue = was.element.Value
 	case was.kind == kindPut && was.attr.Type == String:
-		l.Was, err = c.Store.load(was.item(l.old))
+		l.OldValue, err = c.Store.load(was.item(l.old))
 	}
 	return err
 }
 
 // loadLarge reads a large string, or only the part of it that was written.
-func (c *ChangeReader) loadLarge(db pebble.Reader, l *Logged) (err error) {
-	r := &l.now
+func (c *ChangeReader) loadLarge(db pebble.Reader, l *FeedChange) (err error) {
+	r := &l.rec
 	if r.flags&flagFarRow != 0 {
 		part, closer, err := db.Get(appendPatchKey(nil, r.row, l.Rev))
 		switch {
@@ -453,12 +447,12 @@ func (c *ChangeReader) loadLarge(db pebble.Reader, l *Logged) (err error) {
 			if n <= 0 {
 				err = fmt.Errorf("patch %v: %w", l.Rev, errRecord)
 			}
-			l.Part, l.Length, l.Offset, l.Value = true, r.length, int(at), bytes.Clone(part[max(n, 0):])
+			l.Partial, l.Length, l.Offset, l.Value = true, r.length, int(at), bytes.Clone(part[max(n, 0):])
 			return errors.Join(err, closer.Close())
 		case !errors.Is(err, pebble.ErrNotFound):
 			return err
-		case l.From == nil && !l.drafted:
-			l.SameAttr = true
+		case l.From == nil && !l.fromStaging:
+			l.AttrOnly = true
 			return nil
 		}
 	}
@@ -466,7 +460,7 @@ func (c *ChangeReader) loadLarge(db pebble.Reader, l *Logged) (err error) {
 	return err
 }
 
-func (p *past) to() Revision { return Revision{p.toMain, p.toSub} }
+func (p *oldVersion) to() Revision { return Revision{p.toMain, p.toSub} }
 
 // item returns the version that the record of a string made.
 func (r *record) item(rev Revision) Item {

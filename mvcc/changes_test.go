@@ -33,14 +33,14 @@ func (m *changeSim) request() {
 	for _, c := range m.s.batch.tx.changes {
 		db := uint32(math.MaxUint32)
 		for d := range uint32(4) {
-			if ks, ok := m.bound[d]; ok && ks == c.Keyspace || !ok && original(d) == c.Keyspace {
+			if ks, ok := m.bound[d]; ok && ks == c.Keyspace || !ok && originalKeyspace(d) == c.Keyspace {
 				db = d
 			}
 		}
 		if c.Kind == ChangeBind {
 			m.bound[c.Database] = c.Keyspace
 			db = c.Database
-			old := c.Keyspace < madeFirst || m.seen[c.Keyspace] // so two databases are exchanged, which is one change
+			old := c.Keyspace < firstFlushSpace || m.seen[c.Keyspace] // so two databases are exchanged, which is one change
 			m.seen[c.Keyspace] = true
 			if old {
 				if first = !first; !first {
@@ -48,7 +48,7 @@ func (m *changeSim) request() {
 				}
 			}
 		}
-		if !c.Side {
+		if !c.Meta {
 			m.note(c.Rev, c.Kind, db, c.Key, c.Name)
 		}
 	}
@@ -63,7 +63,7 @@ func noteOf(rev Revision, kind ChangeKind, db uint32, key, name []byte) string {
 	return fmt.Sprintf("%v %d @%d %.20q %q", rev, kind, db, key, name)
 }
 
-// check reads the log from any place on, in steps of any size.
+// check reads the change feed from any position, in steps of any size.
 func (m *changeSim) check() {
 	m.t.Helper()
 	compacted, current := m.s.Compacted(), m.s.Revision()
@@ -78,10 +78,10 @@ func (m *changeSim) check() {
 		return 1
 	})
 	var got []string
-	r := ChangeReader{Store: m.s, Old: m.rnd.IntN(2) == 0}
+	r := ChangeReader{Store: m.s, WithOldValues: m.rnd.IntN(2) == 0}
 	at, then := after, rebuildFrom(m.states[after.Main])
 	for at != (Revision{current, math.MaxUint32}) {
-		to, err := r.Read(at, 1+m.rnd.IntN(40), 1+m.rnd.IntN(5000), func(l *Logged) error {
+		to, err := r.Read(at, 1+m.rnd.IntN(40), 1+m.rnd.IntN(5000), func(l *FeedChange) error {
 			got = append(got, noteOf(l.Rev, l.Kind, l.Database, l.Key, l.Element.Name))
 			if after.Sub == math.MaxUint32 {
 				then.apply(l, &r)
@@ -110,7 +110,7 @@ func (m *changeSim) check() {
 	}
 }
 
-// rebuilt is the data as a program rebuilds it that follows the log: for each database its keys.
+// rebuilt is the data as a consumer of the change feed reconstructs it: the keys of each database.
 type rebuilt struct {
 	dbs   map[uint32]map[string]rebuiltKey
 	moved rebuiltKey
@@ -131,9 +131,9 @@ func rebuildFrom(s *modelState) *rebuilt {
 			if v.attr.Type.HasElements() {
 				k = rebuiltKey{elements: map[string]string{}}
 				for line := range strings.Lines(v.value) {
-					if !strings.HasPrefix(line, sideMark) {
-						place, value, _ := strings.Cut(line, " = ")
-						k.elements[place] = value
+					if !strings.HasPrefix(line, metaMark) {
+						pos, value, _ := strings.Cut(line, " = ")
+						k.elements[pos] = value
 					}
 				}
 			}
@@ -149,30 +149,30 @@ func (r *rebuilt) String() string {
 		for _, key := range slices.Sorted(maps.Keys(r.dbs[db])) {
 			k := r.dbs[db][key]
 			fmt.Fprintf(&b, "%d %.20q %d:%x\n", db, key, len(k.value), k.value[:min(8, len(k.value))])
-			for _, place := range slices.Sorted(maps.Keys(k.elements)) {
-				fmt.Fprintf(&b, "\t%s = %s", place, k.elements[place])
+			for _, pos := range slices.Sorted(maps.Keys(k.elements)) {
+				fmt.Fprintf(&b, "\t%s = %s", pos, k.elements[pos])
 			}
 		}
 	}
 	return b.String()
 }
 
-func (r *rebuilt) apply(l *Logged, reader *ChangeReader) {
+func (r *rebuilt) apply(l *FeedChange, reader *ChangeReader) {
 	keys, key := r.dbs[l.Database], string(l.Key)
-	if reader.Old && l.Kind == ChangePut && l.Attr.Type == String && l.Had && keys[key].elements == nil && string(l.Was) != keys[key].value {
-		panic(fmt.Sprintf("%v: %q was %q, and the log says %q", l.Rev, key, keys[key].value, l.Was))
+	if reader.WithOldValues && l.Kind == ChangePut && l.Attr.Type == String && l.Existed && keys[key].elements == nil && string(l.OldValue) != keys[key].value {
+		panic(fmt.Sprintf("%v: %q was %q, and the log says %q", l.Rev, key, keys[key].value, l.OldValue))
 	}
 	switch l.Kind {
 	case ChangePut:
 		switch k := keys[key]; {
-		case l.Part:
+		case l.Partial:
 			whole := append([]byte(k.value), make([]byte, l.Length-len(k.value))...)
 			copy(whole[l.Offset:], l.Value)
 			keys[key] = rebuiltKey{value: string(whole)}
-		case l.SameAttr:
+		case l.AttrOnly:
 		case l.Attr.Type == String:
 			keys[key] = rebuiltKey{value: string(l.Value)}
-		case l.Made:
+		case l.NewCollection:
 			keys[key] = rebuiltKey{elements: map[string]string{}}
 		case l.From != nil:
 			keys[key] = r.moved
@@ -190,14 +190,14 @@ func (r *rebuilt) apply(l *Logged, reader *ChangeReader) {
 		}
 	default:
 		e := l.Element
-		place, value, _ := strings.Cut(elementLine(l.Attr.Type, &e), " = ")
+		pos, value, _ := strings.Cut(elementLine(l.Attr.Type, &e), " = ")
 		switch {
 		case l.Kind == ChangeElementPut:
-			keys[key].elements[place] = value
-		case l.Cut:
-			maps.DeleteFunc(keys[key].elements, func(p, _ string) bool { return p == place || p > place == l.Last })
+			keys[key].elements[pos] = value
+		case l.Trimmed:
+			maps.DeleteFunc(keys[key].elements, func(p, _ string) bool { return p == pos || p > pos == l.Last })
 		default:
-			delete(keys[key].elements, place)
+			delete(keys[key].elements, pos)
 		}
 	}
 }
@@ -231,8 +231,7 @@ func (m *changeSim) disturb() {
 	}
 }
 
-// TestChangesAgainstModel: every change above the compacted revision is in the log once and in order, whatever was compacted, cleaned out
-// of chunks or found by a start. Applied one after the other, the changes give the data.
+// TestChangesAgainstModel: every change above the compacted revision is in the change feed once and in order, regardless of compaction, chunk cleaning and restarts. Applying the changes in order reproduces the data.
 func TestChangesAgainstModel(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

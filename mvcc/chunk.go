@@ -6,32 +6,30 @@ import (
 	"math/bits"
 )
 
-// A chunk is one row with up to chunkRecords records of one batch, in the order of their revisions:
+// A chunk is one row with up to chunkRecords records of one batch, in revision order:
 //
 //	c main(8, big endian) sub(4)   chunkFormat, then for each record its length doubled, plus new, and the record
 //
-// The row is named after its first record. Revisions follow each other without gaps, so one bit tells the revision of each further record: new
-// is 1 for the first change of the next main revision, and 0 for the next change of the same one. It is 0 for the first record. A record of
-// more than chunkBytes has a chunk of its own, so that reading a small record never reads megabytes beside it.
+// The row's key is the revision of its first record. Revisions are consecutive, so one bit determines the revision of each further record: new is 1 for the first change of the next main revision, and 0 for the next change of the same one. It is 0 for the first record. A record larger than chunkBytes gets a chunk of its own, so that reading a small record never reads megabytes along with it.
 const (
 	chunkFormat  = 1
-	chunkRecords = 64   // bits of chunk.news and chunk.dead
-	chunkBytes   = 4096 // more are in it only if one record has them
+	chunkRecords = 64   // the width of chunk.newMains and chunk.dead
+	chunkBytes   = 4096 // only a chunk with a single record can be larger
 )
 
-// chunk is what memory keeps of a chunk on disk: which revisions are in it, and which of them compaction has freed.
+// chunk is the in-memory summary of a chunk on disk: which revisions it contains, and which of them compaction has freed.
 type chunk struct {
-	main  uint64 // the revision of its first record
-	sub   uint32
-	n     uint8 // records
-	flags uint8
-	news  uint64 // bit i: record i has new set
-	dead  uint64 // bit i: record i is freed, and goes with the chunk
+	main     uint64 // the revision of its first record
+	sub      uint32
+	n        uint8 // number of records
+	flags    uint8
+	newMains uint64 // bit i: record i starts a new main revision
+	dead     uint64 // bit i: record i has been freed, and is deleted with the chunk
 }
 
 const (
-	chunkCovers = 1 << iota // one of its records may only go after older ones: see covers
-	chunkGone               // it is not on disk any more
+	chunkShadows = 1 << iota // one of its records may only be deleted after older ones: see shadows
+	chunkDeleted             // it is no longer on disk
 )
 
 func (c *chunk) first() Revision { return Revision{c.main, c.sub} }
@@ -46,18 +44,18 @@ func (c *chunk) above(rev Revision) int {
 	return int(borrow)
 }
 
-// place returns the number of the record of that revision, or -1 if the chunk does not have it.
+// indexOf returns the index of the record with that revision, or -1 if the chunk does not contain it.
 //
-//	3-7 3-8 4-0 4-1 5-0   has the news 00101, read from the right; 4-1 is one behind the first bit that is set
-func (c *chunk) place(rev Revision) int {
+//	3-7 3-8 4-0 4-1 5-0   has newMains 00101, lowest bit first; 4-1 comes right after the first set bit
+func (c *chunk) indexOf(rev Revision) int {
 	up := rev.Main - c.main
-	if up > uint64(bits.OnesCount64(c.news)) {
+	if up > uint64(bits.OnesCount64(c.newMains)) {
 		return -1
 	}
-	if up > 0 && rev.Sub == 0 && c.news == 1<<c.n-2 { // as a rule each record has a main revision of its own
+	if up > 0 && rev.Sub == 0 && c.newMains == 1<<c.n-2 { // usually each record has its own main revision
 		return int(up)
 	}
-	left, start, sub := c.news, 0, rev.Sub
+	left, start, sub := c.newMains, 0, rev.Sub
 	if up == 0 {
 		if sub < c.sub {
 			return -1
@@ -82,25 +80,24 @@ func (c *chunk) extend(last, rev Revision, record []byte) bool {
 	switch {
 	case rev == Revision{last.Main, last.Sub + 1}:
 	case rev == Revision{last.Main + 1, 0}:
-		c.news |= 1 << c.n
+		c.newMains |= 1 << c.n
 	default:
 		return false
 	}
 	c.n++
-	c.note(record)
+	c.noteShadowing(record)
 	return true
 }
 
-func (c *chunk) note(record []byte) {
-	if covers(record) {
-		c.flags |= chunkCovers
+func (c *chunk) noteShadowing(record []byte) {
+	if shadows(record) {
+		c.flags |= chunkShadows
 	}
 }
 
-// covers reports whether the presence of a record hides earlier ones, as a tombstone, a binding and the end of an element do. A version hides
-// its predecessor too, but it goes only when a later record, or one of these, hides both.
-func covers(record []byte) bool {
-	return record[1] != kindPut && record[1] != kindElement && record[1] != kindSide
+// shadows reports whether a record hides earlier ones, as a tombstone, a binding and the removal of an element do. A version also hides its predecessor, but it is deleted only when a later record, or one of these, hides both.
+func shadows(record []byte) bool {
+	return record[1] != kindPut && record[1] != kindElement && record[1] != kindStreamMeta
 }
 
 // appendToChunk appends a record to the value of a chunk's row.
@@ -114,11 +111,11 @@ func appendToChunk(dst, record []byte, opens bool) []byte {
 
 // chunkReader reads the records in the value of a chunk's row.
 type chunkReader struct {
-	rest  []byte
-	rev   Revision // of the record that next returned
-	n     int      // records returned
-	opens bool     // that record opens a main revision
-	bad   bool
+	rest    []byte
+	rev     Revision // of the record that next returned
+	n       int      // records returned
+	newMain bool     // that record starts a new main revision
+	bad     bool
 }
 
 func readChunk(first Revision, row []byte) chunkReader {
@@ -146,7 +143,7 @@ func (r *chunkReader) next() ([]byte, bool) {
 }
 
 func (r *chunkReader) step(opens bool) bool {
-	r.opens = opens
+	r.newMain = opens
 	switch {
 	case r.n == 0:
 		return !opens
@@ -166,17 +163,17 @@ func (r *chunkReader) err() error {
 	return nil
 }
 
-// add notes the record that the reader is at.
+// add adds the reader's current record to the summary.
 func (c *chunk) add(r *chunkReader, record []byte) {
-	if r.opens {
-		c.news |= 1 << c.n
+	if r.newMain {
+		c.newMains |= 1 << c.n
 	}
 	c.n++
-	c.note(record)
+	c.noteShadowing(record)
 }
 
-// cutChunk returns the row without the records above main: a prefix that has at least the first record.
-func cutChunk(first Revision, row []byte, main uint64) ([]byte, error) {
+// truncateChunk returns the row without the records above main: a prefix that has at least the first record.
+func truncateChunk(first Revision, row []byte, main uint64) ([]byte, error) {
 	r := readChunk(first, row)
 	for {
 		end := len(row) - len(r.rest)

@@ -32,10 +32,10 @@ func scanRows(t testing.TB, s *Store, kind byte, fn func(rev Revision, value []b
 func diskRecords(t testing.TB, s *Store) (out []Revision) {
 	t.Helper()
 	scanRows(t, s, 'r', func(rev Revision, _ []byte) { out = append(out, rev) })
-	var kept []chunk
+	var retained []chunk
 	for i := range s.chunks.list.len {
-		if c := s.chunks.list.at(i); c.flags&chunkGone == 0 {
-			kept = append(kept, c)
+		if c := s.chunks.list.at(i); c.flags&chunkDeleted == 0 {
+			retained = append(retained, c)
 		}
 	}
 	scanRows(t, s, 'c', func(first Revision, row []byte) {
@@ -43,26 +43,26 @@ func diskRecords(t testing.TB, s *Store) (out []Revision) {
 		if err := b.addChunk(first, row); err != nil {
 			t.Fatalf("chunk %v: %v", first, err)
 		}
-		if len(kept) == 0 {
+		if len(retained) == 0 {
 			t.Fatalf("chunk %v is on disk, and memory has no more", first)
 		}
-		got, want := kept[0], b.chunks[0]
+		got, want := retained[0], b.chunks[0]
 		want.dead = got.dead
-		if kept = kept[1:]; got != want {
+		if retained = retained[1:]; got != want {
 			t.Fatalf("chunk %+v is %+v on disk", got, want)
 		}
 		for r, i := readChunk(first, row), 0; ; i++ {
 			if _, ok := r.next(); !ok {
 				break
 			}
-			if at := got.place(r.rev); at != i {
+			if at := got.indexOf(r.rev); at != i {
 				t.Fatalf("record %v of chunk %+v has place %d, want %d", r.rev, got, at, i)
 			}
 			out = append(out, r.rev)
 		}
 	})
-	if len(kept) > 0 {
-		t.Fatalf("chunk %+v is not on disk", kept[0])
+	if len(retained) > 0 {
+		t.Fatalf("chunk %+v is not on disk", retained[0])
 	}
 	slices.SortFunc(out, Revision.Compare)
 	if n := len(out); len(slices.Compact(out)) != n {
@@ -70,7 +70,7 @@ func diskRecords(t testing.TB, s *Store) (out []Revision) {
 	}
 	records, dead := 0, 0
 	for i := range s.chunks.list.len {
-		if c := s.chunks.list.at(i); c.flags&chunkGone == 0 {
+		if c := s.chunks.list.at(i); c.flags&chunkDeleted == 0 {
 			records += int(c.n)
 			for i := range c.n {
 				dead += int(c.dead >> i & 1)
@@ -83,9 +83,9 @@ func diskRecords(t testing.TB, s *Store) (out []Revision) {
 	return out
 }
 
-func openChunked(t testing.TB, records, least int) (*Store, Options) {
+func openChunked(t testing.TB, records, minimum int) (*Store, Options) {
 	t.Helper()
-	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true, chunkRecords: records, chunkLeast: least}
+	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true, chunkRecords: records, chunkRecordsMin: minimum}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -153,10 +153,10 @@ func TestChunksGoWhenDead(t *testing.T) {
 	want("a start forgets marks", "[1-0 2-0 3-0] [7-0 8-0] [9-0 10-0] [11-0 12-0]")
 	together(t, s, func(tx *Tx) { tx.CompactStep(100) })
 	want("and finds them again", "[1-0x 2-0x 3-0] [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
-	s.o.lingerMin = 3
+	s.o.deadRecordsMin = 3
 	together(t, s, func(*Tx) {})
 	want("the oldest is cleaned", "3-0 [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
-	s.o.lingerMin = 1
+	s.o.deadRecordsMin = 1
 	together(t, s, func(*Tx) {})
 	want("what is dead behind it goes too", "3-0 8-0 [11-0 12-0]")
 	for key, value := range map[string]string{"a": "4", "b": "3", "c": "1", "d": "", "e": "2"} {
@@ -167,9 +167,8 @@ func TestChunksGoWhenDead(t *testing.T) {
 	s.Close()
 }
 
-// A collection that was moved and then lost its key is freed, even if a start finds the key that it was moved from, and not the one that it
-// was moved to.
-func TestMovedCollectionIsLetGo(t *testing.T) {
+// A collection that was moved and then lost its key is freed, even if startup finds the key that it was moved from, and not the one that it was moved to.
+func TestMovedCollectionIsFreed(t *testing.T) {
 	s, o := openChunked(t, 2, 1)
 	together(t, s, func(tx *Tx) {
 		put("anchor", "1")(tx)
@@ -201,7 +200,7 @@ func TestGoneChunksAreForgotten(t *testing.T) {
 	s, _ := openChunked(t, chunkRecords, 1)
 	defer s.Close()
 	together(t, s, put("cold", "1"))
-	for i := range 5 * holesMin {
+	for i := range 5 * deletedChunksMin {
 		together(t, s, put("hot", fmt.Sprint(i)), func(tx *Tx) {
 			if i%10 == 0 {
 				tx.Compact(s.current)
@@ -209,7 +208,7 @@ func TestGoneChunksAreForgotten(t *testing.T) {
 			}
 		})
 	}
-	if n := s.chunks.list.len; n > 2*holesMin {
+	if n := s.chunks.list.len; n > 2*deletedChunksMin {
 		t.Errorf("memory keeps %d chunks", n)
 	}
 	diskRecords(t, s)
@@ -219,11 +218,11 @@ func TestGoneChunksAreForgotten(t *testing.T) {
 func TestSmallChunksAreCleaned(t *testing.T) {
 	s, _ := openChunked(t, chunkRecords, 1)
 	defer s.Close()
-	s.o.chunkMin = 10
+	s.o.smallChunksMax = 10
 	for i := range 100 {
 		together(t, s, put(fmt.Sprint(i), "1"))
 	}
-	if n := s.chunks.list.len; n > 100/chunkMean+10 {
+	if n := s.chunks.list.len; n > 100/chunkRecordsMeanMin+10 {
 		t.Errorf("memory keeps %d chunks of 100 records", n)
 	}
 	if n := len(diskRecords(t, s)); n != 100 {
@@ -231,7 +230,7 @@ func TestSmallChunksAreCleaned(t *testing.T) {
 	}
 }
 
-// A long record shares no chunk, and a few records make no chunk unless they cover others.
+// A long record shares no chunk, and a few records make no chunk unless they shadow others.
 func TestRecordsWithoutChunk(t *testing.T) {
 	s, _ := openChunked(t, chunkRecords, 2)
 	defer s.Close()
@@ -254,8 +253,7 @@ func TestRecordsWithoutChunk(t *testing.T) {
 	}
 }
 
-// FuzzChunk checks that no input breaks the reader, that accepted input can be written again, and that every record is found in its place and
-// can be cut off.
+// FuzzChunk checks that no input breaks the reader, that accepted input can be written again, and that every record is found at its index and can be truncated.
 func FuzzChunk(f *testing.F) {
 	row := appendToChunk([]byte{chunkFormat}, appendTombstone(nil, 1, []byte("a"), false), false)
 	f.Add(uint64(7), uint32(3), row)
@@ -275,17 +273,17 @@ func FuzzChunk(f *testing.F) {
 			if !ok {
 				break
 			}
-			again = appendToChunk(again, record, r.opens)
-			if got := c.place(r.rev); got != i {
+			again = appendToChunk(again, record, r.newMain)
+			if got := c.indexOf(r.rev); got != i {
 				t.Fatalf("record %v has place %d, want %d", r.rev, got, i)
 			}
 			last = r.rev
 		}
-		if c.place(Revision{last.Main, last.Sub + 1}) >= 0 && last.Sub+1 != 0 || c.place(Revision{last.Main + 1, 0}) >= 0 && last.Main+1 != 0 {
+		if c.indexOf(Revision{last.Main, last.Sub + 1}) >= 0 && last.Sub+1 != 0 || c.indexOf(Revision{last.Main + 1, 0}) >= 0 && last.Main+1 != 0 {
 			t.Fatalf("a record behind %v has a place in %+v", last, c)
 		}
-		cut, err := cutChunk(first, row, first.Main)
-		if err != nil || !bytes.HasPrefix(row, cut) || c.news == 0 != (len(cut) == len(row)) {
+		cut, err := truncateChunk(first, row, first.Main)
+		if err != nil || !bytes.HasPrefix(row, cut) || c.newMains == 0 != (len(cut) == len(row)) {
 			t.Fatalf("%x is cut to %x, %v", row, cut, err)
 		}
 		var whole block
@@ -301,11 +299,11 @@ func TestFindsChunks(t *testing.T) {
 	for range 50 {
 		var q chunks
 		where := map[Revision]int{}
-		rev, most := Revision{Main: 1 + r.Uint64N(100)}, 1+r.IntN(chunkRecords)
+		rev, limit := Revision{Main: 1 + r.Uint64N(100)}, 1+r.IntN(chunkRecords)
 		for i := range 1 + r.IntN(300) {
 			c := chunk{main: rev.Main, sub: rev.Sub, n: 1}
 			where[rev] = i
-			for range r.IntN(most) {
+			for range r.IntN(limit) {
 				next := Revision{rev.Main, rev.Sub + 1}
 				if r.IntN(3) > 0 {
 					next = Revision{Main: rev.Main + 1}
@@ -335,5 +333,5 @@ func TestFindsChunks(t *testing.T) {
 
 // find returns the chunk that holds the record of a revision, and the record's number in it.
 func (q *chunks) find(rev Revision) (*chunk, int) {
-	return q.holder(rev, q.search([]goneRow{{'r', rev}})[0])
+	return q.containing(rev, q.search([]deletedRow{{'r', rev}})[0])
 }

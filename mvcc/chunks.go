@@ -11,38 +11,31 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Where records are on disk, and how they are removed.
+// This file manages where records are stored on disk, and how they are removed.
 //
-// A row for each record would cost Pebble one insert, one deletion, and the flush and compaction of both: more than all the rest of a SET. So
-// the records of a batch are gathered into chunks, except for one or two left over, which get r rows of their own.
+// One row per record would cost Pebble an insert, a deletion, and the flush and compaction of both, which is more than all the rest of a SET. So the records of a batch are grouped into chunks, except for one or two left over, which get their own r rows.
 //
-// Compaction marks a freed record in memory, and the record lingers on disk. When all records of a chunk are dead, one deletion removes the
-// chunk. When too many dead records linger, the oldest chunks are cleaned: their live records are written as r rows, which happens once in the
-// life of a record, and the chunk is deleted. Records in r rows are deleted one by one.
+// Compaction marks a freed record as dead in memory, and the record stays on disk. When all records of a chunk are dead, one deletion removes the chunk. When too many dead records remain, the oldest chunks are cleaned: their live records are rewritten as r rows, which happens at most once per record, and the chunk is deleted. Records in r rows are deleted one by one.
 //
-//	r 1-0, c 7-0: 7-0† 8-0 9-0†, c 10-0: 10-0† 11-0† 12-0†, r 13-0     the second chunk goes at once,
+//	r 1-0, c 7-0: 7-0† 8-0 9-0†, c 10-0: 10-0† 11-0† 12-0†, r 13-0     the second chunk is deleted at once,
 //	r 1-0, r 8-0, r 13-0                                               and this is left when the first is cleaned
 //
-// Marks are not on disk. A start reads lingering records like live ones, sees that they are superseded below the compacted revision, and frees
-// them again. This works as long as the record that hides a dead version is still there. A version goes only when something else hides it in
-// turn, so it is no problem. But a tombstone is freed when all versions that it hides are freed, though they may still linger. Therefore a
-// chunk with such a record (chunkCovers) goes only when it is the oldest: then everything older is in r rows, where nothing lingers. For the
-// same reason such a record is not written to an r row while an older chunk exists.
+// The marks are not stored on disk. Startup reads dead records like live ones, sees that they were superseded below the compacted revision, and frees them again. This works as long as the record that hides a dead version is still on disk. A version is deleted only when something else hides it in turn, so versions are safe. But a tombstone is freed once all versions that it hides are freed, although they may still be on disk. Therefore a chunk with such a record (chunkShadows) is deleted only when it is the oldest: everything older is then in r rows, which contain no dead records. For the same reason such a record is not written to an r row while an older chunk exists.
 type chunks struct {
-	list    queue[chunk] // by revision
-	records int          // in chunks on disk
-	dead    int          // dead records that linger
-	holes   int          // chunks of list that are gone from the disk
+	list    queue[chunk] // ordered by revision
+	records int          // number of records in the chunks on disk
+	dead    int          // dead records that are still on disk
+	deleted int          // chunks in list that are no longer on disk
 }
 
 const (
-	lingerMinDefault  = 64 << 10 // dead records that may always linger
-	lingerShare       = 3        // beyond that, one dead record may linger for this many records
-	chunkMinDefault   = 64 << 10 // so many chunks may be small
-	chunkMean         = 2        // beyond that, the mean number of records in a chunk is at least this; a chunk takes 32 bytes of memory
-	chunkLeastDefault = 3        // fewer records get rows of their own, which take no memory, unless one of them covers others
-	cleanShare        = 64       // a batch cleans one chunk, and one more for this many records written and freed
-	holesMin          = 1024
+	deadRecordsMinDefault  = 64 << 10 // this many dead records may always stay on disk
+	deadRecordRatio        = 3        // beyond that, one in this many records may be dead
+	smallChunksMaxDefault  = 64 << 10 // this many chunks may be small
+	chunkRecordsMeanMin    = 2        // beyond that, the mean number of records in a chunk is at least this; a chunk takes 32 bytes of memory
+	chunkRecordsMinDefault = 3        // fewer records get their own rows, which use no memory, unless one of them shadows others
+	recordsPerClean        = 64       // a batch cleans one chunk, plus one for this many records written and freed
+	deletedChunksMin       = 1024
 )
 
 func (q *chunks) push(c chunk) {
@@ -50,36 +43,35 @@ func (q *chunks) push(c chunk) {
 	q.records += int(c.n)
 }
 
-// searchMax is how many records are searched for at once. Their steps alternate, so the processor waits for their cache misses together.
+// searchMax is how many records are searched for at once. The searches are interleaved, so that their cache misses overlap.
 const searchMax = 16
 
-// search returns for each row the place in list of the last chunk that does not begin above it, or 0. It has no branch on the data, as the
-// processor would guess half of them wrong.
-func (q *chunks) search(rows []goneRow) (places [searchMax]int) {
+// search returns for each row the index in list of the last chunk that does not begin above it, or 0. It does not branch on the data, since the CPU would mispredict half of those branches.
+func (q *chunks) search(rows []deletedRow) (positions [searchMax]int) {
 	for n := q.list.len; n > 1; n -= n >> 1 {
 		for i := range rows {
-			places[i] += n >> 1 & (q.list.ref(places[i]+n>>1).above(rows[i].rev) - 1)
+			positions[i] += n >> 1 & (q.list.ref(positions[i]+n>>1).above(rows[i].rev) - 1)
 		}
 	}
-	return places
+	return positions
 }
 
-// holder returns the chunk at a place that search has found, and the record's number in it. It returns nil if the record is in no chunk.
-func (q *chunks) holder(rev Revision, place int) (*chunk, int) {
-	if q.list.len == 0 || q.list.ref(place).above(rev) == 1 {
+// containing returns the chunk at an index that search found, and the record's index in that chunk. It returns nil if the record is in no chunk.
+func (q *chunks) containing(rev Revision, pos int) (*chunk, int) {
+	if q.list.len == 0 || q.list.ref(pos).above(rev) == 1 {
 		return nil, 0
 	}
-	c := q.list.ref(place)
-	i := c.place(rev)
+	c := q.list.ref(pos)
+	i := c.indexOf(rev)
 	if i < 0 {
 		return nil, 0
 	}
 	return c, i
 }
 
-// free marks a record as dead and returns its chunk, or nil if the record has a row of its own. place is as for holder.
-func (q *chunks) free(rev Revision, place int) *chunk {
-	c, i := q.holder(rev, place)
+// free marks a record as dead and returns its chunk, or nil if the record has its own row. pos is the result of search.
+func (q *chunks) free(rev Revision, pos int) *chunk {
+	c, i := q.containing(rev, pos)
 	if c == nil {
 		return nil
 	}
@@ -92,36 +84,36 @@ func (q *chunks) free(rev Revision, place int) *chunk {
 	return c
 }
 
-// left subtracts a chunk that leaves the disk from the counts.
-func (q *chunks) left(c *chunk) {
+// markDeleted removes a chunk that is being deleted from the counts.
+func (q *chunks) markDeleted(c *chunk) {
 	q.dead -= bits.OnesCount64(c.dead)
 	q.records -= int(c.n)
-	c.flags |= chunkGone
-	q.holes++
+	c.flags |= chunkDeleted
+	q.deleted++
 }
 
-// trim forgets the chunks at the front that are gone, and all others that are gone when there are too many.
+// trim drops deleted chunks from the front of the list, and from the whole list if there are too many.
 func (q *chunks) trim() {
-	for q.list.len > 0 && q.list.ref(0).flags&chunkGone != 0 {
+	for q.list.len > 0 && q.list.ref(0).flags&chunkDeleted != 0 {
 		q.list.pop()
-		q.holes--
+		q.deleted--
 	}
-	if q.holes < holesMin || q.holes < q.list.len/2 {
+	if q.deleted < deletedChunksMin || q.deleted < q.list.len/2 {
 		return
 	}
 	var list queue[chunk]
 	for i := range q.list.len {
-		if c := q.list.at(i); c.flags&chunkGone == 0 {
+		if c := q.list.at(i); c.flags&chunkDeleted == 0 {
 			list.push(c)
 		}
 	}
-	q.list, q.holes = list, 0
+	q.list, q.deleted = list, 0
 }
 
-// crowded reports whether the oldest chunk has to be cleaned.
-func (q *chunks) crowded(o *Options) bool {
-	small := q.list.len - q.holes
-	return q.dead > max(o.lingerMin, q.records/lingerShare) || small > max(o.chunkMin, q.records/chunkMean)
+// needsCleaning reports whether the oldest chunk has to be cleaned.
+func (q *chunks) needsCleaning(o *Options) bool {
+	small := q.list.len - q.deleted
+	return q.dead > max(o.deadRecordsMin, q.records/deadRecordRatio) || small > max(o.smallChunksMax, q.records/chunkRecordsMeanMin)
 }
 
 // frontier returns the main revision at which chunks begin.
@@ -132,22 +124,22 @@ func (q *chunks) frontier() uint64 {
 	return q.list.ref(0).main
 }
 
-// gather adds a record to the batch's open chunk.
-func (b *Batch) gather(rev Revision, record []byte) {
+// addRecord adds a record to the batch's open chunk.
+func (b *Batch) addRecord(rev Revision, record []byte) {
 	if b.chunk.n > 0 {
-		fits := int(b.chunk.n) < b.s.o.chunkRecords && len(b.gathered)+len(record) <= chunkBytes
-		was := b.chunk.news
-		if fits && b.chunk.extend(b.last, rev, record) {
-			b.gathered = appendToChunk(b.gathered, record, b.chunk.news != was)
-			b.last = rev
+		fits := int(b.chunk.n) < b.s.o.chunkRecords && len(b.chunkBuf)+len(record) <= chunkBytes
+		was := b.chunk.newMains
+		if fits && b.chunk.extend(b.lastInChunk, rev, record) {
+			b.chunkBuf = appendToChunk(b.chunkBuf, record, b.chunk.newMains != was)
+			b.lastInChunk = rev
 			return
 		}
 		b.closeChunk()
 	}
 	b.chunk = chunk{main: rev.Main, sub: rev.Sub, n: 1}
-	b.chunk.note(record)
-	b.gathered = appendToChunk(append(b.gathered[:0], chunkFormat), record, false)
-	b.last = rev
+	b.chunk.noteShadowing(record)
+	b.chunkBuf = appendToChunk(append(b.chunkBuf[:0], chunkFormat), record, false)
+	b.lastInChunk = rev
 }
 
 // closeChunk hands the open chunk to Pebble's batch.
@@ -155,78 +147,77 @@ func (b *Batch) closeChunk() {
 	if b.chunk.n == 0 {
 		return
 	}
-	if c := &b.chunk; int(c.n) < b.s.o.chunkLeast && c.flags&chunkCovers == 0 {
-		b.writeRecords(c, b.gathered, (*Batch).newRow)
+	if c := &b.chunk; int(c.n) < b.s.o.chunkRecordsMin && c.flags&chunkShadows == 0 {
+		b.writeRecords(c, b.chunkBuf, (*Batch).newRow)
 	} else {
-		op := b.newRow('c', c.first(), len(b.gathered))
-		copy(op.Value, b.gathered)
+		op := b.newRow('c', c.first(), len(b.chunkBuf))
+		copy(op.Value, b.chunkBuf)
 		finish(op)
 		b.s.chunks.push(*c)
 	}
-	b.wrote += int(b.chunk.n)
+	b.recordCount += int(b.chunk.n)
 	b.chunk.n = 0
-	if cap(b.gathered) > gatheredKeptMax {
-		b.gathered = nil
+	if cap(b.chunkBuf) > chunkBufReuseMax {
+		b.chunkBuf = nil
 	}
 }
 
-// gatheredKeptMax is how much room for a chunk one batch leaves to the next.
-const gatheredKeptMax = 1 << 20
+// chunkBufReuseMax is the largest capacity of Batch.chunkBuf that is reused.
+const chunkBufReuseMax = 1 << 20
 
 // removeChunk deletes a chunk's row, which was written once.
 func (b *Batch) removeChunk(c *chunk) {
 	op := b.db.SingleDeleteDeferred(rowKeyLen)
 	appendRowKey(op.Key[:0], 'c', c.first())
 	finish(op)
-	b.s.chunks.left(c)
+	b.s.chunks.markDeleted(c)
 }
 
-// removeDead marks the records that the batch has freed, and removes chunks that are dead. What remains in b.gone are rows.
+// removeDead marks the records that the batch has freed, and removes dead chunks. Afterwards b.deletions contains only rows.
 func (b *Batch) removeDead() {
 	q := &b.s.chunks
-	b.wrote += len(b.gone)
-	rows := b.gone[:0]
-	for some := range slices.Chunk(b.gone, searchMax) {
-		places := q.search(some)
+	b.recordCount += len(b.deletions)
+	rows := b.deletions[:0]
+	for some := range slices.Chunk(b.deletions, searchMax) {
+		positions := q.search(some)
 		for i, g := range some {
 			if g.kind != 'r' {
 				rows = append(rows, g)
-			} else if c := q.free(g.rev, places[i]); c == nil {
+			} else if c := q.free(g.rev, positions[i]); c == nil {
 				rows = append(rows, g)
-			} else if c.flags&chunkCovers == 0 && c.allDead() {
+			} else if c.flags&chunkShadows == 0 && c.allDead() {
 				b.removeChunk(c)
 			}
 		}
 	}
-	b.gone = rows
-	b.removeFront()
+	b.deletions = rows
+	b.removeOldestDead()
 }
 
-// removeFront removes the oldest chunks as long as they are dead.
-func (b *Batch) removeFront() {
+// removeOldestDead removes the oldest chunks as long as they are dead.
+func (b *Batch) removeOldestDead() {
 	q := &b.s.chunks
 	for q.trim(); q.list.len > 0 && q.list.ref(0).allDead(); q.trim() {
 		b.removeChunk(q.list.ref(0))
 	}
 }
 
-// clean writes the live records of the oldest chunks as r rows if too many dead ones linger. A batch cleans in proportion to its other work,
-// so that none takes long, and stops after large records.
+// clean rewrites the live records of the oldest chunks as r rows if too many dead records remain on disk. A batch cleans in proportion to its other work, so that no batch takes long, and stops after large records.
 func (b *Batch) clean() error {
 	s, published := b.s, b.s.published.Load()
 	q := &s.chunks
-	for left := 1 + b.wrote/cleanShare; left > 0 && q.crowded(&s.o) && q.list.ref(0).main <= published && b.db.Len() <= s.o.rowsAtOnce; left-- {
+	for left := 1 + b.recordCount/recordsPerClean; left > 0 && q.needsCleaning(&s.o) && q.list.ref(0).main <= published && b.db.Len() <= s.o.pebbleBatchBytesMax; left-- {
 		c := q.list.ref(0)
-		if err := b.copyLiving(c); err != nil {
+		if err := b.rewriteLive(c); err != nil {
 			return fmt.Errorf("clean chunk %v: %w", c.first(), err)
 		}
 		b.removeChunk(c)
-		b.removeFront()
+		b.removeOldestDead()
 	}
 	return nil
 }
 
-func (b *Batch) copyLiving(c *chunk) error {
+func (b *Batch) rewriteLive(c *chunk) error {
 	var buf [rowKeyLen]byte
 	row, closer, err := b.s.db.Get(appendRowKey(buf[:0], 'c', c.first()))
 	if err != nil {
@@ -235,7 +226,7 @@ func (b *Batch) copyLiving(c *chunk) error {
 	return cmp.Or(b.writeRecords(c, row, (*Batch).movedRow), closer.Close())
 }
 
-// movedRow begins the new row of a record whose old place on disk is deleted in the same batch.
+// movedRow begins the new row of a record whose chunk is deleted in the same batch.
 func (b *Batch) movedRow(kind byte, rev Revision, length int) *pebble.DeferredBatchOp {
 	return beginRow(b.db, kind, rev, length)
 }
@@ -272,7 +263,7 @@ func (s *Store) readRecordRow(db pebble.Reader, rev Revision) ([]byte, error) {
 	return b, err
 }
 
-// readFromChunk looks into the last chunk that does not begin above rev. The chunk cannot begin further back than a chunk has records.
+// readFromChunk looks in the last chunk that does not begin above rev. That chunk cannot begin more than chunkRecords revisions earlier.
 func readFromChunk(db pebble.Reader, rev Revision) (b []byte, err error) {
 	var low, high [rowKeyLen]byte
 	o := pebble.IterOptions{

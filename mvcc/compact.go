@@ -2,17 +2,14 @@ package mvcc
 
 import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
-// Compaction to n means what it means in etcd: views below n are refused, and what only they could see is removed. First go versions
-// superseded at or below n, then tombstones below n, with their key if it was not made again, then the keys of keyspaces dropped below n.
+// Compaction to n has the same meaning as in etcd: views below n are refused, and whatever only they could see is removed. Versions superseded at or below n are removed first, then tombstones below n (with their key, unless it was recreated), then the keys of keyspaces dropped below n.
 //
 //	put@1.0 del@2.1 put@3.0 del@3.1   the generations {1.0, 2.1†} {3.0, 3.1†}
 //	compact(2)                        {2.1†} {3.0, 3.1†}
 //	compact(3)                        {3.1†}
-//	compact(4)                        the key is forgotten
+//	compact(4)                        the key is removed
 //
-// A row goes only after every row that it hides, so that a start at any moment rebuilds the same state. Hence the order: all versions up to n,
-// then tombstones, then dropped keyspaces, then the rows that dropped them. Queues hold this garbage in order, so compaction costs as much as
-// there is garbage.
+// A row is deleted only after every row that it hides, so that a restart at any moment rebuilds the same state. Hence the order: all versions up to n, then tombstones, then dropped keyspaces, then the rows that dropped them. Queues hold this garbage in order, so the cost of compaction is proportional to the amount of garbage.
 
 // Compact sets the compacted revision; views below it are refused from now on. CompactStep frees what they could see. Compact takes no
 // revision, and Rollback and Abort do not undo it.
@@ -37,15 +34,15 @@ func (tx *Tx) CompactStep(max int) (done int) {
 		panic("mvcc: compaction in a transaction that may be undone")
 	}
 	s, b := tx.s, tx.b
-	for ahead := 0; done < max && s.duePast(); ahead-- {
+	for ahead := 0; done < max && s.dueOldVersion(); ahead-- {
 		if ahead == 0 {
 			ahead = s.prefetchOwners()
 		}
-		if n := b.emptyCut(s.pasts.at(0), max-done); n > 0 {
+		if n := b.emptyTrimmed(s.oldVersions.at(0), max-done); n > 0 {
 			done += n
 			continue
 		}
-		b.freePast(s.pasts.pop())
+		b.freeOldVersion(s.oldVersions.pop())
 		done++
 	}
 	for ; done < max && len(s.stale) > 0; done++ {
@@ -67,14 +64,14 @@ func (tx *Tx) CompactStep(max int) (done int) {
 	for ; done < max && s.dueBind(); done++ {
 		b.freeBinding(s.binds.pop())
 	}
-	for done < max && s.uncooled.len > 0 {
-		done += s.coolSpace(max - done)
+	for done < max && s.toOffload.len > 0 {
+		done += s.offloadSpace(max - done)
 	}
 	return done
 }
 
-func (x *index) duePast() bool {
-	return x.pasts.len > 0 && x.past(x.pasts.at(0)).toMain <= x.compacted
+func (x *index) dueOldVersion() bool {
+	return x.oldVersions.len > 0 && x.oldVersion(x.oldVersions.at(0)).toMain <= x.compacted
 }
 
 func (x *index) dueDrop() bool {
@@ -89,45 +86,45 @@ func (x *index) dueBind() bool {
 	return x.drops.len == 0 || x.drops.at(0).rev.Compare(x.binds.at(0).from) > 0
 }
 
-// freePast frees the oldest past, and its rows.
-func (b *Batch) freePast(ref uint32) {
+// freeOldVersion frees the oldest superseded version, and its rows.
+func (b *Batch) freeOldVersion(ref uint32) {
 	s := b.s
-	p := s.past(ref)
-	if p.flags&pastElement != 0 {
-		b.freeElementPast(ref)
+	p := s.oldVersion(ref)
+	if p.flags&oldIsElement != 0 {
+		b.freeOldElement(ref)
 		return
 	}
-	if c := s.cell(p.owner); c.past == ref {
-		c.past = 0
+	if c := s.cell(p.owner); c.history == ref {
+		c.history = 0
 	}
-	if p.flags&pastAbsent == 0 {
+	if p.flags&oldAbsent == 0 {
 		b.remove('r', p.from())
 	}
-	switch p.flags & (pastOwnsRow | pastHolds) {
-	case pastOwnsRow:
+	switch p.flags & (oldOwnsRow | oldIsCollection) {
+	case oldOwnsRow:
 		b.remove('v', p.row())
-		if p.flags&pastPatched != 0 {
+		if p.flags&oldPatched != 0 {
 			b.remove('p', p.row())
 		}
-	case pastOwnsRow | pastHolds:
-		e := s.ends.pop()
-		s.endedGone, s.endedFreed = e.elements, e.bytes
-		s.letGo(p.handle())
+	case oldOwnsRow | oldIsCollection:
+		e := s.deletedColls.pop()
+		s.deletedElementsFreed, s.deletedBytesFreed = e.elements, e.bytes
+		s.markUnreachable(p.handle())
 	}
-	s.index.freePast(ref)
+	s.index.freeOldVersion(ref)
 }
 
-func (x *index) freePast(ref uint32) {
-	p := x.past(ref)
-	x.pastBytes -= unpackSize(p.size)
-	x.heap.pastSlab.Free(slab.Ref(ref))
+func (x *index) freeOldVersion(ref uint32) {
+	p := x.oldVersion(ref)
+	x.historyDiskBytes -= unpackSize(p.size)
+	x.heap.historySlab.Free(slab.Ref(ref))
 }
 
 func (b *Batch) freeTombstone(t tombstone) {
 	s := b.s
 	b.remove('r', t.rev)
 	if c := s.cell(t.ref); c.mod() == t.rev {
-		s.forget(s.spaces[Keyspace(c.keyspace)], t.ref, c)
+		s.removeCell(s.spaces[Keyspace(c.keyspace)], t.ref, c)
 	}
 }
 
@@ -143,10 +140,10 @@ func (b *Batch) emptySpace(max int) (done int) {
 		c := s.cell(ref)
 		b.remove('r', c.mod())
 		if c.collection() {
-			s.lighten(sp, s.collectionBytes(c.handle()))
-			s.letGo(c.handle())
+			s.releaseDroppedBytes(sp, s.collectionBytes(c.handle()))
+			s.markUnreachable(c.handle())
 		} else {
-			s.lighten(sp, int64(c.valueBytes()))
+			s.releaseDroppedBytes(sp, int64(c.valueBytes()))
 		}
 		if c.large() && s.valueRow(c) != (Revision{}) {
 			b.remove('v', s.valueRow(c))
@@ -161,12 +158,12 @@ func (b *Batch) emptySpace(max int) (done int) {
 	// No view reaches the table any more. What is left to free are at most a few entries for each of its parts.
 	for done < max {
 		if sp.table.drop() < 0 {
-			if s.uncooled.len > 0 && s.uncooled.at(0) == sp.id {
-				s.uncooled.pop()
-				s.uncooledFrom = nil
+			if s.toOffload.len > 0 && s.toOffload.at(0) == sp.id {
+				s.toOffload.pop()
+				s.offloadFrom = nil
 			}
 			s.dropElements -= sp.elements
-			s.lighten(sp, sp.bytes)
+			s.releaseDroppedBytes(sp, sp.bytes)
 			delete(s.spaces, sp.id)
 			s.drops.pop()
 			return done + 1
@@ -176,21 +173,20 @@ func (b *Batch) emptySpace(max int) (done int) {
 	return done
 }
 
-func (b *Batch) freeBinding(r rebound) {
+func (b *Batch) freeBinding(r oldBinding) {
 	b.remove('r', r.from)
 	s := b.s
 	s.bound[r.database] = s.bound[r.database][1:]
 }
 
-// coolSpace drops from memory the values of at most max keys of a keyspace that only views of the past can reach. It also counts the elements
-// of its collections, which are history now. (To keep their number for each keyspace would add work to every change of an element.)
-func (s *Store) coolSpace(max int) (done int) {
-	sp := s.spaces[s.uncooled.at(0)]
+// offloadSpace offloads the values of at most max keys of a dropped keyspace, which only historical views can reach. It also counts the elements of its collections, which are history now. (Maintaining that count for each keyspace would add work to every change of an element.)
+func (s *Store) offloadSpace(max int) (done int) {
+	sp := s.spaces[s.toOffload.at(0)]
 	more := false
-	sp.tree.ascend(s.uncooledFrom, func(ref uint32) bool {
+	sp.tree.ascend(s.offloadFrom, func(ref uint32) bool {
 		c := s.cell(ref)
 		if done == max {
-			s.uncooledFrom = append(s.uncooledFrom[:0], s.key(c)...)
+			s.offloadFrom = append(s.offloadFrom[:0], s.key(c)...)
 			more = true
 			return false
 		}
@@ -199,22 +195,22 @@ func (s *Store) coolSpace(max int) (done int) {
 			sp.elements += n
 			s.dropElements += n
 		} else if c.live() && !c.cold() && c.valueLen > tinyMax {
-			s.lighten(sp, int64(c.valueBytes()))
-			s.chillCell(c)
+			s.releaseDroppedBytes(sp, int64(c.valueBytes()))
+			s.offloadValue(c)
 		}
 		done++
 		return true
 	})
 	if !more {
-		s.uncooled.pop()
-		s.uncooledFrom = s.uncooledFrom[:0]
+		s.toOffload.pop()
+		s.offloadFrom = s.offloadFrom[:0]
 		done = min(done+1, max)
 	}
 	return done
 }
 
-// chillCell drops a value from memory. The value must be on disk.
-func (h *heap) chillCell(c *cell) {
+// offloadValue drops a value from memory. The value must be on disk.
+func (h *heap) offloadValue(c *cell) {
 	n, row, patches := int(c.valueLen), h.valueRow(c), h.patches(c)
 	h.freeValue(c)
 	h.setCold(c, n, row)
@@ -225,35 +221,35 @@ func (h *heap) chillCell(c *cell) {
 
 // Garbage returns how many items CompactStep could free now. It needs RLock.
 func (s *Store) Garbage() int {
-	n := s.pasts.before(func(ref uint32) bool { return s.past(ref).toMain > s.compacted })
-	n += len(s.stale) + s.unreachable.len + s.unreachableElements + s.endedUpTo(s.compacted)
+	n := s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toMain > s.compacted })
+	n += len(s.stale) + s.unreachable.len + s.unreachableElements + s.deletedElementsUpTo(s.compacted)
 	n += s.tombs.before(func(t tombstone) bool { return t.rev.Main >= s.compacted })
 	for i := 0; i < s.drops.len && s.drops.at(i).rev.Main < s.compacted; i++ {
 		n += max(1, s.spaces[s.drops.at(i).ks].tree.t.Len())
 	}
 	if s.dueBind() {
-		n += s.binds.before(func(r rebound) bool { return r.to.Main > s.compacted })
+		n += s.binds.before(func(r oldBinding) bool { return r.to.Main > s.compacted })
 	}
-	for i := range s.uncooled.len {
-		n += max(1, s.spaces[s.uncooled.at(i)].tree.t.Len())
+	for i := range s.toOffload.len {
+		n += max(1, s.spaces[s.toOffload.at(i)].tree.t.Len())
 	}
 	return n
 }
 
-// History reports how much of the past is kept. It needs RLock.
+// History reports how much history is retained. It needs RLock.
 func (s *Store) History() HistoryStats {
 	return HistoryStats{
-		Versions: s.kept(s.compacted),
-		Bytes:    s.pastBytes + int64(s.tombs.len)*recordOverhead + int64(s.dropped)*s.cellMean() + s.endedBytes - s.endedFreed + int64(s.dropElements)*elementBytes,
+		Versions: s.retainedAfter(s.compacted),
+		Bytes:    s.historyDiskBytes + int64(s.tombs.len)*recordOverhead + int64(s.dropped)*s.meanKeyBytes() + s.deletedBytes - s.deletedBytesFreed + int64(s.dropElements)*elementBytes,
 		Oldest:   s.compacted,
 	}
 }
 
-// kept returns how many superseded versions, tombstones, dropped keys and elements of ended collections would stay after Compact(rev).
-func (s *Store) kept(rev uint64) int {
-	n := s.pasts.len - s.pasts.before(func(ref uint32) bool { return s.past(ref).toMain > rev })
+// retainedAfter returns how many superseded versions, tombstones, dropped keys and elements of deleted collections would remain after Compact(rev).
+func (s *Store) retainedAfter(rev uint64) int {
+	n := s.oldVersions.len - s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toMain > rev })
 	n += s.tombs.len - s.tombs.before(func(t tombstone) bool { return t.rev.Main >= rev })
-	n += s.dropped + s.dropElements + s.endedAfter(rev)
+	n += s.dropped + s.dropElements + s.deletedElementsAfter(rev)
 	for i := 0; i < s.drops.len && s.drops.at(i).rev.Main < rev; i++ {
 		sp := s.spaces[s.drops.at(i).ks]
 		n -= sp.live + sp.elements
@@ -261,8 +257,8 @@ func (s *Store) kept(rev uint64) int {
 	return n
 }
 
-// cellMean estimates what a key takes on disk.
-func (s *Store) cellMean() int64 {
+// meanKeyBytes estimates what a key takes on disk.
+func (s *Store) meanKeyBytes() int64 {
 	cells, values := s.cells.Stats(), s.values.Stats()
 	if cells.Slots == 0 {
 		return 0
@@ -270,12 +266,11 @@ func (s *Store) cellMean() int64 {
 	return recordOverhead - int64(cellHead) + (cells.Used+values.Used)/cells.Slots
 }
 
-// RevisionBefore returns the lowest revision whose compaction leaves at most keep superseded versions, tombstones and dropped keys. That is
-// the compacted revision if there are no more already, and the newest revision if no compaction suffices. It needs RLock.
+// RevisionBefore returns the lowest revision whose compaction leaves at most keep superseded versions, tombstones and dropped keys. That is the compacted revision if the limit is already met, and the newest revision if no compaction is enough. It needs RLock.
 func (s *Store) RevisionBefore(keep int) uint64 {
 	low, high := s.compacted, s.current
 	for low < high {
-		if mid := low + (high-low)/2; s.kept(mid) <= keep {
+		if mid := low + (high-low)/2; s.retainedAfter(mid) <= keep {
 			high = mid
 		} else {
 			low = mid + 1
@@ -284,7 +279,7 @@ func (s *Store) RevisionBefore(keep int) uint64 {
 	return low
 }
 
-// RevisionBeforeBytes is RevisionBefore for a limit on History's Bytes. It takes all versions to be equally large.
+// RevisionBeforeBytes is RevisionBefore for a limit on HistoryStats.Bytes. It assumes that all versions have the same size.
 func (s *Store) RevisionBeforeBytes(limit int64) uint64 {
 	h := s.History()
 	if h.Bytes <= limit {

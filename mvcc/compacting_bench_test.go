@@ -32,13 +32,13 @@ func BenchmarkOverwriteCompacting(b *testing.B) {
 }
 
 type overwriter struct {
-	s       *Store
-	batch   int
-	history uint64
-	keys    [][]byte
-	value   []byte
-	turn    uint64
-	owed    int
+	s         *Store
+	batch     int
+	history   uint64
+	keys      [][]byte
+	value     []byte
+	iteration uint64
+	owed      int
 }
 
 func (w *overwriter) run(b *testing.B, n int) {
@@ -48,10 +48,10 @@ func (w *overwriter) run(b *testing.B, n int) {
 		s.Lock()
 		for range min(w.batch, n) {
 			tx := batch.Tx()
-			binary.LittleEndian.PutUint64(w.value, w.turn)
-			tx.Put(1, w.keys[splitMix(w.turn)%uint64(len(w.keys))], Attr{Type: String}, w.value)
+			binary.LittleEndian.PutUint64(w.value, w.iteration)
+			tx.Put(1, w.keys[splitMix(w.iteration)%uint64(len(w.keys))], Attr{Type: String}, w.value)
 			tx.Commit()
-			w.turn++
+			w.iteration++
 			w.owed++
 			n--
 		}

@@ -11,11 +11,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Readers run beside the applier. Every view of the past is whole, and a cold value is either that of its version or reported as compacted.
-// Each request writes the same number to all keys.
-func TestReadersBesideApply(t *testing.T) {
+// Readers run concurrently with the applier. Every historical view is consistent, and a cold value is either that of its version or reported as compacted. Each request writes the same number to all keys.
+func TestReadersDuringApply(t *testing.T) {
 	const keys, requests = 8, 400
-	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true, MemTableBytes: 256 << 10, chunkRecords: 5, lingerMin: 10})
+	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true, MemTableBytes: 256 << 10, chunkRecords: 5, deadRecordsMin: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +48,7 @@ func TestReadersBesideApply(t *testing.T) {
 		}
 		tx.CompactStep(3 * keys)
 		tx.Commit()
-		s.Cool(1000, keys)
+		s.Offload(1000, keys)
 		s.Unlock()
 		if err := b.Commit(n); err != nil {
 			t.Fatal(err)
@@ -59,10 +58,10 @@ func TestReadersBesideApply(t *testing.T) {
 	wg.Wait()
 }
 
-func readWhole(s *Store, keys int, turn uint64, value func(n uint64, key int) string) error {
+func readWhole(s *Store, keys int, iteration uint64, value func(n uint64, key int) string) error {
 	s.RLock()
 	rev := s.Revision() // once, since a batch that is committed meanwhile changes it
-	at := rev - min(rev, turn%16)
+	at := rev - min(rev, iteration%16)
 	v, err := s.At(at)
 	if errors.Is(err, ErrCompacted) || at == 0 {
 		s.RUnlock()
@@ -83,7 +82,7 @@ func readWhole(s *Store, keys int, turn uint64, value func(n uint64, key int) st
 			s.RUnlock()
 			return fmt.Errorf("revision %d shows key %d as %.20q", at, key, it.Value)
 		}
-		s.Access(it.Ref, uint32(turn))
+		s.Access(it.Ref, uint32(iteration))
 		items[key] = it
 	}
 	s.RUnlock()

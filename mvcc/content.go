@@ -10,15 +10,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// Hasher computes the hash of everything that a view shows, in bounded steps: for every database by number its live keys with all that belongs
-// to their version, including values on disk. The hash is a sum over keys. So it does not depend on the order of keys, the progress of
-// compaction, or how the log was cut into batches.
+// Hasher computes the hash of everything in a view, in bounded steps: the live keys of every database with all fields of their versions, including values on disk. The hash is a sum over keys, so it does not depend on the order of keys, the progress of compaction, or how the log was split into batches.
 type Hasher struct {
-	v     View
-	bases []DatabaseBinding
-	from  []byte // the key at which the first of bases continues
-	buf   []byte
-	sum   uint64
+	v         View
+	databases []DatabaseBinding
+	from      []byte // the key at which to continue in databases[0]
+	buf       []byte
+	sum       uint64
 }
 
 // Hasher begins the content hash of the view at main. It needs RLock.
@@ -27,7 +25,7 @@ func (s *Store) Hasher(main uint64) (*Hasher, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Hasher{v: v, bases: v.Databases()}, nil
+	return &Hasher{v: v, databases: v.Databases()}, nil
 }
 
 // Step adds about n more keys and reports whether those were the last. It needs RLock, and reads cold values from disk. It returns
@@ -36,9 +34,9 @@ func (h *Hasher) Step(n int) (done bool, err error) {
 	if err := h.v.Err(); err != nil {
 		return false, err
 	}
-	for n > 0 && len(h.bases) > 0 {
+	for n > 0 && len(h.databases) > 0 {
 		more := false
-		base := h.bases[0]
+		base := h.databases[0]
 		sp := h.v.space(base.Keyspace)
 		if sp != nil {
 			sp.tree.ascend(h.from, func(ref uint32) bool {
@@ -58,10 +56,10 @@ func (h *Hasher) Step(n int) (done bool, err error) {
 			return false, err
 		}
 		if !more {
-			h.bases, h.from = h.bases[1:], h.from[:0]
+			h.databases, h.from = h.databases[1:], h.from[:0]
 		}
 	}
-	return len(h.bases) == 0, nil
+	return len(h.databases) == 0, nil
 }
 
 func (h *Hasher) add(db uint32, it Item) error {
@@ -97,23 +95,23 @@ func (h *Hasher) content(it Item) (sum uint64, err error) {
 
 // elements returns the sum of the hashes of a collection's elements.
 func (h *Hasher) elements(c Collection, typ Type) (sum uint64, err error) {
-	if sum, err = h.tree(&c, c.Tree, layout(typ) == ranked.Placed); err == nil && typ == Stream {
-		var side uint64
-		side, err = h.tree(&c, c.Side, true)
-		sum += bits.RotateLeft64(side, 1) // so that an entry and an equal element of the side differ
+	if sum, err = h.tree(&c, c.Tree, layout(typ) == ranked.Positional); err == nil && typ == Stream {
+		var meta uint64
+		meta, err = h.tree(&c, c.Meta, true)
+		sum += bits.RotateLeft64(meta, 1) // so that an entry and an equal metadata element hash differently
 	}
 	return sum, err
 }
 
-func (h *Hasher) tree(c *Collection, t Tree, placed bool) (sum uint64, err error) {
+func (h *Hasher) tree(c *Collection, t Tree, positional bool) (sum uint64, err error) {
 	t.Ascend(0, func(e *Element) bool {
 		var value []byte
 		if value, err = c.Load(e); err != nil {
 			return false
 		}
 		major := e.Major
-		if !placed {
-			major = 0 // a hash under this store's seed
+		if !positional {
+			major = 0 // Major is a hash that depends on this store's seed
 		}
 		b := h.buf[:0]
 		for _, n := range [...]uint64{major, e.Main, uint64(e.Sub), uint64(e.Deadline), uint64(len(e.Name))} {

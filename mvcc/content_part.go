@@ -11,8 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Hashing all content takes as long as reading it, and compaction may pass its revision before the end. So members compare their content in
-// parts, each at a revision of its own. One part takes a moment.
+// Hashing all content takes as long as reading it, and compaction may pass the revision before the hash is done. So members compare their content in small parts, each at its own revision.
 
 // PartBitsMax limits how small parts may be.
 const PartBitsMax = 24
@@ -29,10 +28,10 @@ func (p Part) Valid() bool { return p.Bits <= PartBitsMax && p.Number>>p.Bits ==
 // PartHasher computes the content hash of one part of a view. The sum over all parts of a view is the hash that Hasher computes.
 type PartHasher struct {
 	h      Hasher
-	at, to uint64 // hashes of names: where the first of h.bases continues, and where the part ends
+	at, to uint64 // name hashes: where to continue in h.databases[0], and where the part ends
 	from   uint64
 
-	// Items that Step found and did not add.
+	// Items that Step found but has not added yet.
 	cold        []coldItem
 	collections []collectionKey
 }
@@ -42,8 +41,8 @@ type coldItem struct {
 	it Item
 }
 
-// place is the row that holds the value.
-func (c *coldItem) place() Revision {
+// valueRow returns the revision of the row that holds the value.
+func (c *coldItem) valueRow() Revision {
 	if c.it.Len > inlineMax {
 		return c.it.row
 	}
@@ -67,7 +66,7 @@ func (s *Store) PartHasher(main uint64, p Part) (*PartHasher, error) {
 	}
 	width := uint64(1) << (hashBits - p.Bits)
 	from := p.Number * width
-	return &PartHasher{h: Hasher{v: v, bases: v.Databases()}, from: from, at: from, to: from + width}, nil
+	return &PartHasher{h: Hasher{v: v, databases: v.Databases()}, from: from, at: from, to: from + width}, nil
 }
 
 // Step adds about n more keys and reports whether those were the last. It needs RLock, which pause releases for a moment, so that a large
@@ -77,10 +76,10 @@ func (p *PartHasher) Step(n int, pause Pause) (done bool, err error) {
 	if err := p.h.v.Err(); err != nil {
 		return false, err
 	}
-	if len(p.h.bases) == 0 {
+	if len(p.h.databases) == 0 {
 		return true, nil
 	}
-	base := p.h.bases[0]
+	base := p.h.databases[0]
 	next := p.h.v.Scan(base.Keyspace, p.at, n, func(it Item) {
 		switch {
 		case err != nil || p.h.v.s.hash.name(it.Key) >= p.to:
@@ -97,7 +96,7 @@ func (p *PartHasher) Step(n int, pause Pause) (done bool, err error) {
 		return false, err
 	}
 	if p.at = next; next == 0 || next >= p.to {
-		p.h.bases, p.at = p.h.bases[1:], p.from
+		p.h.databases, p.at = p.h.databases[1:], p.from
 	}
 	for _, k := range p.collections {
 		if err := p.collection(k, pause); err != nil {
@@ -105,7 +104,7 @@ func (p *PartHasher) Step(n int, pause Pause) (done bool, err error) {
 		}
 	}
 	p.collections = p.collections[:0]
-	return len(p.h.bases) == 0, nil
+	return len(p.h.databases) == 0, nil
 }
 
 // collection adds the collection or the long string of a key.
@@ -122,7 +121,7 @@ func (p *PartHasher) collection(k collectionKey, pause Pause) error {
 		p.longString(k.db, it, pause)
 		return nil
 	}
-	c, err := p.h.v.Hold(it, pause)
+	c, err := p.h.v.Pin(it, pause)
 	if err != nil {
 		return err
 	}
@@ -134,8 +133,8 @@ func (p *PartHasher) collection(k collectionKey, pause Pause) error {
 	return err
 }
 
-// Waiting returns how many values Load has yet to read.
-func (p *PartHasher) Waiting() int { return len(p.cold) }
+// PendingLoads returns how many values Load still has to read.
+func (p *PartHasher) PendingLoads() int { return len(p.cold) }
 
 // Load adds at most max of the values that are on disk only. It needs no lock. It reads the values in the order in which they are stored:
 // neighbours share a block, and reading a block takes as long as hashing a hundred values. It returns ErrCompacted if compaction passed the
@@ -144,7 +143,7 @@ func (p *PartHasher) Load(max int) (err error) {
 	if len(p.cold) == 0 {
 		return nil
 	}
-	slices.SortFunc(p.cold, func(a, b coldItem) int { return b.place().Compare(a.place()) }) // the lowest place is last, where the loop takes it
+	slices.SortFunc(p.cold, func(a, b coldItem) int { return b.valueRow().Compare(a.valueRow()) }) // the lowest row goes last, where the loop takes it first
 	rows, err := p.h.v.s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
 	if err != nil {
 		return err
@@ -162,7 +161,7 @@ func (p *PartHasher) Load(max int) (err error) {
 	return nil
 }
 
-// read is View.Load for ascending places, so that one iterator serves all of them. The value is valid until the next call.
+// read is View.Load for ascending rows, so that one iterator serves all of them. The value is valid until the next call.
 func (p *PartHasher) read(rows *pebble.Iterator, it *Item) ([]byte, error) {
 	if it.Len <= inlineMax || it.patches != 0 {
 		return p.h.v.Load(*it)

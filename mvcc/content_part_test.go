@@ -17,7 +17,7 @@ func partHashes(t *testing.T, s *Store, main uint64, bits uint8, step int) (sum 
 			t.Fatal(err)
 		}
 		for done := false; !done; {
-			if done, err = h.Step(step, alone); err != nil {
+			if done, err = h.Step(step, noopPause); err != nil {
 				t.Fatal(err)
 			}
 			if err := h.Load(math.MaxInt); err != nil {
@@ -56,14 +56,14 @@ func TestPartOfACompactedView(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if done, err := h.Step(1, alone); done || err != nil {
+	if done, err := h.Step(1, noopPause); done || err != nil {
 		t.Fatalf("a step before: %t, %v", done, err)
 	}
 	compactOnce := func() func() {
 		if s.compacted < main {
 			compact(t, s, s.current)
 		}
-		return alone()
+		return noopPause()
 	}
 	for _, while := range []string{"the collection of the past is made", "nothing happens"} {
 		if done, err := h.Step(1000, compactOnce); done || !errors.Is(err, ErrCompacted) {
@@ -75,15 +75,15 @@ func TestPartOfACompactedView(t *testing.T) {
 	}
 }
 
-// TestPartsBesideApply: the hash at a revision stays the same while the content changes.
-func TestPartsBesideApply(t *testing.T) {
+// TestPartsDuringApply: the hash at a revision stays the same while the content changes.
+func TestPartsDuringApply(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, fill("h", 4000))
 	for i := range 300 {
 		apply(t, s, put(fmt.Sprint(i), strings.Repeat("x", i*3))) // some of them cold
 	}
 	main, want := s.Revision(), contentHash(t, s, s.Revision(), 1000)
-	coolAll(s)
+	offloadAll(s)
 	n := 0
 	meanwhile := func() {
 		n++
@@ -96,7 +96,7 @@ func TestPartsBesideApply(t *testing.T) {
 		for done := false; !done && err == nil; meanwhile() {
 			if done, err = h.Step(7, func() func() {
 				meanwhile()
-				return alone()
+				return noopPause()
 			}); err == nil {
 				err = h.Load(math.MaxInt)
 			}

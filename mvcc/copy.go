@@ -7,11 +7,9 @@ import (
 	"slices"
 )
 
-// A copy of some keys is read in pages: first the keys as of a revision, then the changes since. A Place says where the next page begins, and
-// any replica can go on from there.
+// A copy of some keys is read in pages: first the keys as of a revision, then the changes since. A CopyCursor identifies where the next page begins, and any replica can continue from there.
 //
-// To rebuild a collection as of that revision for each page would take too long. So the copy has only those elements that have not changed
-// since. The changes that follow bring or remove all others:
+// Rebuilding a collection as of that revision for each page would take too long. So the copy contains only the elements that have not changed since. The subsequent changes add or remove all others:
 //
 //	at 5          RPUSH l a b c
 //	at 6 and 7    LPOP l, RPUSH l d
@@ -19,116 +17,113 @@ import (
 
 // Limits of a page.
 const (
-	pieceOrders = 500       // after which a page ends; to take them needs a millisecond or two
-	pieceBytes  = 256 << 10 // after which a page ends; a longer string is divided
-	stepOrders  = 64        // that are read under one hold of the lock
-	pageSteps   = 200       // of the walk over names, or of reading changes
-	stepChanges = 500       // that one step reads
+	pageOpsMax   = 500       // operations per page; applying them takes a millisecond or two
+	pageBytesMax = 256 << 10 // bytes per page; a longer string is split
+	opsPerLock   = 64        // operations read per acquisition of the lock
+	pageSteps    = 200       // steps per page, of walking keys or of reading changes
+	stepChanges  = 500       // changes read per step
 
-	orderedBytesMax = 1 << 20 // of a hash whose fields keep their order, for which one step reads them all
+	orderedBytesMax = 1 << 20 // largest hash whose fields keep their order, since one step reads them all
 )
 
 // Errors of Copy.
 var (
-	// ErrRecopy means that a change cannot be written as orders for some of the keys, such as the flush of a database. The copy has to begin again.
+	// ErrRecopy means that a change, such as the flush of a database, cannot be expressed as operations on a subset of the keys. The copy has to start over.
 	ErrRecopy = errors.New("a change cannot be copied key by key")
-	// ErrLeased means that a key has a shared lease. Orders do not carry those.
+	// ErrLeased means that a key has a shared lease, which copy operations cannot carry.
 	ErrLeased = errors.New("a key has a lease, and leases are not copied")
 )
 
-// Choice says which keys are copied.
-type Choice struct {
-	Databases uint32                // those below this number
-	Wanted    func(key []byte) bool // nil: all keys. Only then can whole databases be flushed and exchanged
+// KeyFilter selects the keys to copy.
+type KeyFilter struct {
+	Databases uint32                // databases below this number
+	Wanted    func(key []byte) bool // nil means all keys; only then can whole databases be flushed and swapped
 }
 
-func (c Choice) wants(key []byte) bool { return c.Wanted == nil || c.Wanted(key) }
+func (c KeyFilter) wants(key []byte) bool { return c.Wanted == nil || c.Wanted(key) }
 
-func (c Choice) has(db uint64, key []byte) bool { return db < uint64(c.Databases) && c.wants(key) }
+func (c KeyFilter) has(db uint64, key []byte) bool { return db < uint64(c.Databases) && c.wants(key) }
 
-// Place is how far a copy has come. A new copy sets only Revision.
-type Place struct {
-	Revision uint64 `json:"revision"` // of the keys while Walk is not done; then the last one whose changes were read
+// CopyCursor is the progress of a copy. A new copy sets only Revision.
+type CopyCursor struct {
+	Revision uint64 `json:"revision"` // during Walk, the revision of the keys; afterwards, the last one whose changes were read
 	Walk     Walk   `json:"walk"`
 
 	// These are set in the middle of the collection at Walk.Key.
-	Tree  int    `json:"tree"` // 1: its elements, 2: its side
+	Tree  int    `json:"tree"` // 1: its elements, 2: its stream metadata
 	Major uint64 `json:"major"`
 	Name  []byte `json:"name"`
 }
 
-// Page is a part of a copy.
-type Page struct {
-	Pieces [][]byte // for Take, in order. There are several if a string is long, or if one revision has many changes
-	Next   Place
-	Newest bool // no changes were left to read
+// CopyPage is a part of a copy.
+type CopyPage struct {
+	Pieces   [][]byte // input for ApplyCopy, in order. There are several if a string is long, or if one revision has many changes
+	Next     CopyCursor
+	CaughtUp bool // no changes were left to read
 
-	// WholeAt is the revision up to which the page may lack elements that changed after the copy began.
-	// The copy shows no state of the store before it has the changes up to there. WholeAt may be above
-	// Store.Revision, since the walk also sees changes that are not published yet.
-	WholeAt uint64
+	// ConsistentAt is the revision up to which the page may lack elements that changed after the copy began. The copy matches no state of the store until it has the changes up to that revision. ConsistentAt may be above Store.Revision, since the walk also sees changes that are not published yet.
+	ConsistentAt uint64
 
-	orders, inPiece, bytes int
+	ops, opsInPiece, bytes int
 	leased                 bool
 }
 
-func (p *Page) add(o order) {
-	if n := len(p.Pieces); n == 0 || p.inPiece == 2*pieceOrders || len(p.Pieces[n-1]) >= 2*pieceBytes {
-		p.Pieces, p.inPiece = append(p.Pieces, nil), 0
+func (p *CopyPage) add(o copyOp) {
+	if n := len(p.Pieces); n == 0 || p.opsInPiece == 2*pageOpsMax || len(p.Pieces[n-1]) >= 2*pageBytesMax {
+		p.Pieces, p.opsInPiece = append(p.Pieces, nil), 0
 	}
 	last := &p.Pieces[len(p.Pieces)-1]
 	before := len(*last)
 	*last = o.append(*last)
-	p.orders, p.inPiece, p.bytes = p.orders+1, p.inPiece+1, p.bytes+len(*last)-before
+	p.ops, p.opsInPiece, p.bytes = p.ops+1, p.opsInPiece+1, p.bytes+len(*last)-before
 	p.leased = p.leased || o.attr.Lease != 0
 }
 
-// addString adds an order with a value of any length.
-func (p *Page) addString(o order, value []byte) {
-	if o.kind == orderPut && len(value) > pieceBytes {
+// addString adds an operation with a value of any length.
+func (p *CopyPage) addString(o copyOp, value []byte) {
+	if o.kind == opPut && len(value) > pageBytesMax {
 		p.addSparse(o, value)
 		return
 	}
 	for more := true; more; more = len(value) > 0 {
-		n := min(len(value), pieceBytes)
+		n := min(len(value), pageBytesMax)
 		o.value, value = value[:n], value[n:]
 		p.add(o)
-		o.kind, o.number = orderPatch, o.number+uint64(n)
+		o.kind, o.number = opPatch, o.number+uint64(n)
 	}
 }
 
 // addSparse adds a long string without its pages of zeros, so that the gaps of a bitmap take no
 // memory or disk in the target either. The first and the last page are always sent.
-func (p *Page) addSparse(o order, value []byte) {
+func (p *CopyPage) addSparse(o copyOp, value []byte) {
 	for from, to := 0, 0; from < len(value); from = to {
 		for from > 0 && from+sparsePage < len(value) && isZero(value[from:]) {
 			from += sparsePage
 		}
 		to = from + sparsePage
-		for to < len(value) && to-from < pieceBytes && !isZero(value[to:]) {
+		for to < len(value) && to-from < pageBytesMax && !isZero(value[to:]) {
 			to += sparsePage
 		}
 		o.number, o.value = uint64(from), value[from:min(to, len(value))]
 		p.add(o)
-		o.kind = orderPatch
+		o.kind = opPatch
 	}
 }
 
-func (p *Page) full() bool { return p.orders >= pieceOrders || p.bytes >= pieceBytes }
+func (p *CopyPage) full() bool { return p.ops >= pageOpsMax || p.bytes >= pageBytesMax }
 
-// Copy returns the page that begins at a place. It takes the store's read lock for moments. After ErrFuture it may be called again; after
-// any other error the copy cannot go on.
-func (s *Store) Copy(from Place, keys Choice) (p Page, err error) {
+// Copy returns the page that begins at a cursor. It takes the store's read lock briefly, several times. After ErrFuture it may be called again; after any other error the copy cannot continue.
+func (s *Store) Copy(from CopyCursor, keys KeyFilter) (p CopyPage, err error) {
 	p.Next = from
-	changes := ChangeReader{Store: s, copies: &keys}
+	changes := ChangeReader{Store: s, copyFilter: &keys}
 	newest := s.Revision()
-	for steps := 0; err == nil && steps < pageSteps && !p.full() && !p.Newest; steps++ {
+	for steps := 0; err == nil && steps < pageSteps && !p.full() && !p.CaughtUp; steps++ {
 		if !p.Next.Walk.Done {
 			err = s.copyKeys(&p, keys)
 			continue
 		}
-		p.Next.Revision, err = changes.Read(Revision{p.Next.Revision, math.MaxUint32}, stepChanges, pieceBytes, func(l *Logged) error { return p.addChange(l, keys) })
-		p.Newest = p.Next.Revision >= newest
+		p.Next.Revision, err = changes.Read(Revision{p.Next.Revision, math.MaxUint32}, stepChanges, pageBytesMax, func(l *FeedChange) error { return p.addChange(l, keys) })
+		p.CaughtUp = p.Next.Revision >= newest
 	}
 	if err == nil && p.leased {
 		err = ErrLeased
@@ -136,23 +131,23 @@ func (s *Store) Copy(from Place, keys Choice) (p Page, err error) {
 	return p, err
 }
 
-func (s *Store) copyKeys(p *Page, keys Choice) error {
+func (s *Store) copyKeys(p *CopyPage, keys KeyFilter) error {
 	s.RLock()
 	defer s.RUnlock()
 	v, err := s.At(p.Next.Revision)
 	if err != nil {
 		return err
 	}
-	p.WholeAt = s.current
-	left := stepOrders
-	room := func() bool { left--; return err == nil && left >= 0 && !p.full() }
+	p.ConsistentAt = s.current
+	left := opsPerLock
+	fits := func() bool { left--; return err == nil && left >= 0 && !p.full() }
 	v.Step(&p.Next.Walk, keys.Databases, keys.wants, func(it *Item) (whole bool) {
-		if !room() {
+		if !fits() {
 			return false
 		}
-		o := order{kind: orderPut, db: p.Next.Walk.DB, key: it.Key, attr: it.Attr}
+		o := copyOp{kind: opPut, db: p.Next.Walk.DB, key: it.Key, attr: it.Attr}
 		if it.Type != String {
-			whole, err = s.copyElements(p, o, s.collection(it.coll), room)
+			whole, err = s.copyElements(p, o, s.collection(it.coll), fits)
 			return whole
 		}
 		var value []byte
@@ -163,9 +158,9 @@ func (s *Store) copyKeys(p *Page, keys Choice) error {
 	return err
 }
 
-// copyElements goes on with a collection while there is room, and reports whether it came to the end. o is the order that makes the collection.
-func (s *Store) copyElements(p *Page, o order, k *collection, room func() bool) (whole bool, err error) {
-	at, c := &p.Next, s.open(s.forest, k, k.root, k.scores)
+// copyElements continues copying a collection while the page has space, and reports whether it reached the end. o is the operation that creates the collection.
+func (s *Store) copyElements(p *CopyPage, o copyOp, k *collection, fits func() bool) (whole bool, err error) {
+	at, c := &p.Next, s.open(s.forest, k, k.root, k.secondary)
 	if at.Tree == 0 {
 		p.add(o)
 		if fields, ok := orderedFields(c, o.attr.Type, at.Revision); ok {
@@ -175,12 +170,12 @@ func (s *Store) copyElements(p *Page, o order, k *collection, room func() bool) 
 	}
 	for whole = true; at.Tree == 1 || at.Tree == 2 && o.attr.Type == Stream; at.Tree, at.Major, at.Name = at.Tree+1, 0, nil {
 		tree := c.Tree
-		if o.kind = orderElement; at.Tree == 2 {
-			tree, o.kind = c.Side, orderSide
+		if o.kind = opElement; at.Tree == 2 {
+			tree, o.kind = c.Meta, opStreamMeta
 		}
 		rank, _ := tree.Rank(at.Major, at.Name)
 		tree.Ascend(rank, func(e *Element) bool {
-			if whole = room(); !whole {
+			if whole = fits(); !whole {
 				at.Major, at.Name = e.Major, bytes.Clone(e.Name)
 			} else if e.Main <= at.Revision {
 				o.number, o.name, o.attr.Deadline = e.Major, e.Name, e.Deadline
@@ -214,8 +209,8 @@ func orderedFields(c Collection, t Type, main uint64) (fields []Element, ok bool
 	return fields, size <= orderedBytesMax
 }
 
-func (p *Page) addFields(o order, c Collection, fields []Element) (err error) {
-	o.kind = orderElement
+func (p *CopyPage) addFields(o copyOp, c Collection, fields []Element) (err error) {
+	o.kind = opElement
 	for i := range fields {
 		e := &fields[i]
 		o.number, o.name, o.attr.Deadline = e.Major, e.Name, e.Deadline
@@ -227,7 +222,7 @@ func (p *Page) addFields(o order, c Collection, fields []Element) (err error) {
 	return nil
 }
 
-func (p *Page) addChange(l *Logged, keys Choice) error {
+func (p *CopyPage) addChange(l *FeedChange, keys KeyFilter) error {
 	chosen := keys.has(uint64(l.Database), l.Key)
 	if l.Kind == ChangeBind && keys.Wanted == nil {
 		return p.addBind(l, keys)
@@ -238,18 +233,18 @@ func (p *Page) addChange(l *Logged, keys Choice) error {
 	if !chosen || l.Moved { // the next change has the old name too
 		return nil
 	}
-	o := order{kind: orderPut, db: l.Database, key: l.Key, attr: l.Attr}
+	o := copyOp{kind: opPut, db: l.Database, key: l.Key, attr: l.Attr}
 	switch e := &l.Element; {
 	case l.Kind == ChangeDelete:
-		o.kind = orderDelete
+		o.kind = opDelete
 	case l.Kind != ChangePut:
-		o.kind, o.number, o.name, o.value, o.attr.Deadline = elementOrder(l), e.Major, e.Name, e.Value, e.Deadline
+		o.kind, o.number, o.name, o.value, o.attr.Deadline = elementOpKind(l), e.Major, e.Name, e.Value, e.Deadline
 	case l.fromSpace != 0:
-		o.kind, o.number, o.name = orderRename, uint64(l.FromDatabase), l.From
-	case l.SameAttr, l.Attr.Type != String && !l.Made:
-		o.kind = orderAttr
-	case l.Part:
-		o.kind, o.number = orderPatch, uint64(l.Offset)
+		o.kind, o.number, o.name = opRename, uint64(l.FromDatabase), l.From
+	case l.AttrOnly, l.Attr.Type != String && !l.NewCollection:
+		o.kind = opAttr
+	case l.Partial:
+		o.kind, o.number = opPatch, uint64(l.Offset)
 		fallthrough
 	default:
 		p.addString(o, l.Value)
@@ -259,30 +254,30 @@ func (p *Page) addChange(l *Logged, keys Choice) error {
 	return nil
 }
 
-func (p *Page) addBind(l *Logged, keys Choice) error {
+func (p *CopyPage) addBind(l *FeedChange, keys KeyFilter) error {
 	switch {
 	case !keys.has(uint64(max(l.Database, l.FromDatabase)), nil):
 		return ErrRecopy
 	case l.Dropped:
-		p.add(order{kind: orderFlush, db: l.Database})
+		p.add(copyOp{kind: opFlush, db: l.Database})
 	default:
-		p.add(order{kind: orderSwap, db: l.Database, number: uint64(l.FromDatabase)})
+		p.add(copyOp{kind: opSwap, db: l.Database, number: uint64(l.FromDatabase)})
 	}
 	return nil
 }
 
-func elementOrder(l *Logged) byte {
+func elementOpKind(l *FeedChange) byte {
 	switch {
-	case l.now.kind == kindSide:
-		return orderSide
-	case l.now.kind == kindNoSide:
-		return orderNoSide
+	case l.rec.kind == kindStreamMeta:
+		return opStreamMeta
+	case l.rec.kind == kindStreamMetaRemoved:
+		return opRemoveStreamMeta
 	case l.Kind == ChangeElementPut:
-		return orderElement
+		return opElement
 	case l.Last:
-		return orderCutLast
-	case l.Cut:
-		return orderCutFirst
+		return opTrimLast
+	case l.Trimmed:
+		return opTrimFirst
 	}
-	return orderRemove
+	return opRemove
 }

@@ -6,9 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestCopyBesideOpenBatch: a walk leaves out an element that an open batch has changed. So the copy is
-// not whole at the newest published revision.
-func TestCopyBesideOpenBatch(t *testing.T) {
+// TestCopyDuringOpenBatch: a walk omits an element that an open batch has changed. So the copy is not consistent at the newest published revision.
+func TestCopyDuringOpenBatch(t *testing.T) {
 	s, err := Open(Options{Dir: "store", FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)
@@ -32,9 +31,9 @@ func TestCopyBesideOpenBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	open := write("new")
-	p, err := s.Copy(Place{Revision: s.Revision()}, Choice{Databases: 1})
-	if err != nil || p.orders != 1 || p.Next.Revision != 1 || p.WholeAt != 2 {
-		t.Errorf("the page has %d orders up to revision %d, and is whole at %d: %v; want 1, 1 and 2", p.orders, p.Next.Revision, p.WholeAt, err)
+	p, err := s.Copy(CopyCursor{Revision: s.Revision()}, KeyFilter{Databases: 1})
+	if err != nil || p.ops != 1 || p.Next.Revision != 1 || p.ConsistentAt != 2 {
+		t.Errorf("the page has %d orders up to revision %d, and is whole at %d: %v; want 1, 1 and 2", p.ops, p.Next.Revision, p.ConsistentAt, err)
 	}
 	if err := open.Commit(2); err != nil {
 		t.Fatal(err)

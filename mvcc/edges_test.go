@@ -9,8 +9,8 @@ import (
 
 // Each of these tests guards one condition that no other test checks.
 
-// TestReboundBehindTheView: a database that was flushed at a revision is not flushed after it.
-func TestReboundBehindTheView(t *testing.T) {
+// TestReboundAfterRevision: a database that was flushed at a revision is not flushed after it.
+func TestReboundAfterRevision(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, put("a", "1"))
 	flushed := apply(t, s, func(tx *Tx) { tx.Flush(0) })
@@ -22,8 +22,8 @@ func TestReboundBehindTheView(t *testing.T) {
 	}
 }
 
-// TestLastBehindCompaction: once compaction has passed a key's newest change, Last does not return the change before it.
-func TestLastBehindCompaction(t *testing.T) {
+// TestLastAfterCompaction: once compaction has passed a key's newest change, Last does not return the change before it.
+func TestLastAfterCompaction(t *testing.T) {
 	s := newStore(t)
 	apply(t, s, put("a", "1"))
 	apply(t, s, put("a", "2"))
@@ -41,8 +41,8 @@ func TestLastBehindCompaction(t *testing.T) {
 	}
 }
 
-// TestRefoundPassesOver: no view of a revision that the old log may have given to something else is left.
-func TestRefoundPassesOver(t *testing.T) {
+// TestResetForNewLogSkipsRevisions: no view of a revision that the old log may have given to something else is left.
+func TestResetForNewLogSkipsRevisions(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem()}
 	s, err := Open(o)
 	if err != nil {
@@ -52,7 +52,7 @@ func TestRefoundPassesOver(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := Refound(o, 100, func(map[string][]byte) error { return nil }); err != nil {
+	if err := ResetForNewLog(o, 100, func(map[string][]byte) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if s, err = Open(o); err != nil {
@@ -64,7 +64,7 @@ func TestRefoundPassesOver(t *testing.T) {
 	}
 }
 
-// TestHashHasEverything: whatever a key has beside its value is part of its content hash.
+// TestHashHasEverything: all attributes of a key are part of its content hash.
 func TestHashHasEverything(t *testing.T) {
 	sum := func(it Item) uint64 {
 		var h Hasher
@@ -83,19 +83,19 @@ func TestHashHasEverything(t *testing.T) {
 	}
 }
 
-// TestWarmOfAnotherVersion: a value that was read before the key changed does not replace the new one, even if that has the same length and
+// TestMakeResidentOfAnotherVersion: a value that was read before the key changed does not replace the new one, even if that has the same length and
 // is on disk.
-func TestWarmOfAnotherVersion(t *testing.T) {
+func TestMakeResidentOfAnotherVersion(t *testing.T) {
 	s := newStore(t)
 	old := strings.Repeat("o", 1000)
 	apply(t, s, put("a", old))
 	was, _ := s.View().Lookup(1, []byte("a"))
 	apply(t, s, put("a", strings.Repeat("n", 1000)))
 	s.Lock()
-	s.Cool(1<<40, 100)
-	s.Cool(1<<40, 100)
+	s.Offload(1<<40, 100)
+	s.Offload(1<<40, 100)
 	is, _ := s.View().Lookup(1, []byte("a"))
-	if !is.Cold || s.Warm(is.Ref, was.Mod, []byte(old)) {
+	if !is.Cold || s.MakeResident(is.Ref, was.Mod, []byte(old)) {
 		t.Errorf("cold %v, and the old value is taken back", is.Cold)
 	}
 	s.Unlock()

@@ -6,20 +6,16 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// How a start finds collections again. Rows of elements may come before every surviving row of their key, if a RENAME wrote a newer one. They
-// may also outlive the key's rows, since compaction empties collections in steps. So the first row that names a collection makes it, and a
-// collection that no key has named by the end is handed to compaction.
+// This file rebuilds collections at startup. The rows of elements may precede every surviving row of their key, if a RENAME wrote a newer one. They may also outlive the key's rows, since compaction empties collections in steps. So the first row that names a collection creates it, and a collection that no key refers to at the end is left to compaction.
 
-// byID finds the collections met during replay, by a hash of their ids. Elements written together follow each other, so the next record
-// often names the same collection as the last one. There may be millions of collections, most of which are looked up only once, and a Go
-// map would take more memory than the handles themselves.
-type byID struct {
-	slots  []uint64 // a hash above a handle; 0 is free. The number of slots is a power of two
-	cells  []uint32 // the key that has the collection of each slot, as of the last record; 0 if none is known
+// collectionsByID finds the collections seen during replay, by a hash of their ids. Elements written together are adjacent, so the next record often names the same collection as the previous one. There may be millions of collections, most of which are looked up only once, and a Go map would use more memory than the handles themselves.
+type collectionsByID struct {
+	slots  []uint64 // a hash in the high half and a handle in the low half; 0 is free. The number of slots is a power of two
+	cells  []uint32 // the key that owns each slot's collection, as of the last record; 0 if unknown
 	n      int
 	id     Revision
 	handle uint32
-	at     uint64 // the slot of the last one met
+	at     uint64 // the slot of the collection seen last
 }
 
 const byIDMin = 1 << 10
@@ -29,98 +25,98 @@ func hashID(id Revision) uint64 {
 	return h ^ h>>32
 }
 
-func (x *index) meetCollection(met *byID, t Type, id Revision) (uint32, *collection) {
-	if met.id != id || met.handle == 0 {
-		met.id, met.handle = id, x.meetAnother(met, t, id)
+func (x *index) ensureCollection(seen *collectionsByID, t Type, id Revision) (uint32, *collection) {
+	if seen.id != id || seen.handle == 0 {
+		seen.id, seen.handle = id, x.lookupOrCreateCollection(seen, t, id)
 	}
-	return met.handle, x.collection(met.handle)
+	return seen.handle, x.collection(seen.handle)
 }
 
-func (x *index) meetAnother(met *byID, t Type, id Revision) uint32 {
-	if 2*met.n >= len(met.slots) {
-		met.grow()
+func (x *index) lookupOrCreateCollection(seen *collectionsByID, t Type, id Revision) uint32 {
+	if 2*seen.n >= len(seen.slots) {
+		seen.grow()
 	}
-	hash, mask := hashID(id), uint64(len(met.slots)-1)
+	hash, mask := hashID(id), uint64(len(seen.slots)-1)
 	at := hash & mask
-	for ; met.slots[at] != 0; at = (at + 1) & mask {
-		if s := met.slots[at]; uint32(s>>32) == uint32(hash) && x.collection(uint32(s)).id() == id {
-			met.at = at
+	for ; seen.slots[at] != 0; at = (at + 1) & mask {
+		if s := seen.slots[at]; uint32(s>>32) == uint32(hash) && x.collection(uint32(s)).id() == id {
+			seen.at = at
 			return uint32(s)
 		}
 	}
 	handle := x.newCollection(t, id)
-	met.slots[at], met.at = hash<<32|uint64(handle), at
-	met.n++
+	seen.slots[at], seen.at = hash<<32|uint64(handle), at
+	seen.n++
 	return handle
 }
 
-// grow needs only the hashes in the slots: there are never more slots than 32 bits can name.
-func (met *byID) grow() {
-	old, cells := met.slots, met.cells
-	met.slots = make([]uint64, max(byIDMin, 2*len(old)))
-	met.cells = make([]uint32, len(met.slots))
-	mask := uint64(len(met.slots) - 1)
+// grow needs only the hashes in the slots, since the number of slots always fits in 32 bits.
+func (seen *collectionsByID) grow() {
+	old, cells := seen.slots, seen.cells
+	seen.slots = make([]uint64, max(byIDMin, 2*len(old)))
+	seen.cells = make([]uint32, len(seen.slots))
+	mask := uint64(len(seen.slots) - 1)
 	for i, s := range old {
 		if s == 0 {
 			continue
 		}
 		at := s >> 32 & mask
-		for met.slots[at] != 0 {
+		for seen.slots[at] != 0 {
 			at = (at + 1) & mask
 		}
-		met.slots[at], met.cells[at] = s, cells[i]
+		seen.slots[at], seen.cells[at] = s, cells[i]
 	}
 }
 
-// forgetOthers empties a large table except for the collection met last. It is for records that never return to an earlier collection.
-func (met *byID) forgetOthers() {
-	if met.n < byIDMin {
+// forgetOthers empties a large table, except for the collection seen last. It is for records that never return to an earlier collection.
+func (seen *collectionsByID) forgetOthers() {
+	if seen.n < byIDMin {
 		return
 	}
-	slot, cell := met.slots[met.at], met.cells[met.at]
-	clear(met.slots)
-	met.at = hashID(met.id) & uint64(len(met.slots)-1)
-	met.slots[met.at], met.cells[met.at], met.n = slot, cell, 1
+	slot, cell := seen.slots[seen.at], seen.cells[seen.at]
+	clear(seen.slots)
+	seen.at = hashID(seen.id) & uint64(len(seen.slots)-1)
+	seen.slots[seen.at], seen.cells[seen.at], seen.n = slot, cell, 1
 }
 
 // elementRun collects elements of one collection that were put one after the other. The trees take a whole run at once, which costs a fraction
 // of single inserts. Lists and streams have no runs, since they grow at the end, where inserts are cheap.
 type elementRun struct {
-	handle  uint32
-	cell    uint32 // the key that has it
-	bulk    ranked.Bulk
-	changes []uint64
-	old     []runOld
-	second  ranked.Bulk // for the tree beside the root
+	handle    uint32
+	cell      uint32 // the key that owns it
+	bulk      ranked.Bulk
+	changes   []uint64
+	old       []runOld
+	secondary ranked.Bulk // for the secondary tree
 
-	pastless bool // new elements get no pasts, as if compaction had passed them: see FillDraft
+	noHistory bool // new elements get no old versions, as if compaction had passed them: see FillStaged
 }
 
 // runOld describes what an element of a run replaces.
 type runOld struct {
-	at       Revision // zero if it replaces nothing
-	size     int      // bytes of name and value
-	before   int      // the number of the element of the run that this one replaces, plus one; 0 if none
-	replaced bool     // another element of the run replaces this one
-	stood    bool     // before the run, the tree beside the root had an element of this place, at major
-	major    uint64
-	deadline bool // before the run, an element in this place had a deadline
+	at          Revision // zero if it replaces nothing
+	size        int      // bytes of name and value
+	before      int      // the number of the element of the run that this one replaces, plus one; 0 if none
+	replaced    bool     // another element of the run replaces this one
+	inSecondary bool     // before the run, the secondary tree had this element, at major
+	major       uint64
+	deadline    bool // before the run, this element had a deadline
 }
 
-// gathers reports whether a record belongs to a run.
-func (run *elementRun) gathers(r *record) bool {
+// accepts reports whether a record belongs to a run.
+func (run *elementRun) accepts(r *record) bool {
 	return r.kind == kindElement && layout(r.attr.Type) == ranked.Hashed
 }
 
-// gather adds an element to the run of its collection. The element's strings must stay valid until replayRun.
-func (s *Store) gather(p *replayer, r *record) error {
-	handle, k := s.meetCollection(&p.met, r.attr.Type, r.collection)
+// addToRun adds an element to the run of its collection. The element's strings must stay valid until replayRun.
+func (s *Store) addToRun(p *replayer, r *record) error {
+	handle, k := s.ensureCollection(&p.collections, r.attr.Type, r.collection)
 	run := &p.run
 	if handle != run.handle {
 		s.replayRun(run)
 		run.handle = handle
 	}
-	run.cell = p.met.cells[p.met.at]
+	run.cell = p.collections.cells[p.collections.at]
 	last := k.changes
 	if n := len(run.changes); n > 0 {
 		last = run.changes[n-1]
@@ -130,7 +126,7 @@ func (s *Store) gather(p *replayer, r *record) error {
 	}
 	e := &r.element
 	e.Major = s.hash.name(e.Name)
-	if !p.hot {
+	if !p.loadValues {
 		k.leaveCold(e)
 	}
 	run.bulk.Add(e)
@@ -152,7 +148,7 @@ func (x *index) replayRun(run *elementRun) {
 		if by >= 0 {
 			run.old[by].replaced, o.before = true, by+1
 		} else {
-			o.major, o.stood = k.second(old)
+			o.major, o.inSecondary = k.secondaryMajor(old)
 			o.deadline = old.Deadline != 0
 		}
 		o.at, o.size = Revision{old.Main, old.Sub}, len(old.Name)+old.Len()
@@ -163,52 +159,52 @@ func (x *index) replayRun(run *elementRun) {
 		k.changes = run.changes[i]
 		if o.before > 0 {
 			before := &run.old[o.before-1]
-			o.stood, o.major, o.deadline = before.stood, before.major, before.deadline
+			o.inSecondary, o.major, o.deadline = before.inSecondary, before.major, before.deadline
 		}
-		if !o.at.IsZero() || rev.Main > x.compacted && !run.pastless {
-			x.endVersion(run.handle, k, o.at, o.size, rev, false)
-			x.elementPast(k.past).cell = run.cell
+		if !o.at.IsZero() || rev.Main > x.compacted && !run.noHistory {
+			x.supersedeElementAt(run.handle, k, o.at, o.size, rev, false)
+			x.oldElement(k.history).cell = run.cell
 		} else {
-			x.passed(k, rev, false)
+			x.advanceBase(k, rev, false)
 		}
-		if run.pastless && o.at.IsZero() {
-			k.past = 0
+		if run.noHistory && o.at.IsZero() {
+			k.history = 0
 		}
 		k.modMain, k.modSub = rev.Main, rev.Sub
 		if !o.replaced {
-			x.replaySecond(run, k, e, o)
+			x.replaySecondary(run, k, e, o)
 		}
 	}
-	x.forest.PutAll(&k.scores, &run.second, nil)
-	run.second.Reset()
+	x.forest.PutAll(&k.secondary, &run.secondary, nil)
+	run.secondary.Reset()
 	run.bulk.Reset()
 	run.changes = run.changes[:0]
 }
 
-// passed notes that the newest change of a collection, at rev, has no past.
-func (x *index) passed(k *collection, rev Revision, deletes bool) {
+// advanceBase records that a collection's newest change, at rev, has no old version.
+func (x *index) advanceBase(k *collection, rev Revision, deletes bool) {
 	if row := k.rebase(rev, k.changes, deletes); !row.IsZero() {
 		x.stale = append(x.stale, row)
 	}
 }
 
-// replaySecond updates the tree beside the root for an element that stays. Elements to be put there are gathered.
-func (x *index) replaySecond(run *elementRun, k *collection, e *Element, o *runOld) {
+// replaySecondary updates the secondary tree for an element that stays. Insertions are collected in the run.
+func (x *index) replaySecondary(run *elementRun, k *collection, e *Element, o *runOld) {
 	if o.deadline {
 		k.volatile--
 	}
 	if e.Deadline != 0 {
 		k.volatile++
 	}
-	major, stands := k.second(e)
-	if o.stood && stands && o.major == major {
+	major, stands := k.secondaryMajor(e)
+	if o.inSecondary && stands && o.major == major {
 		return
 	}
-	if o.stood {
-		x.forest.Delete(&k.scores, o.major, e.Name)
+	if o.inSecondary {
+		x.forest.Delete(&k.secondary, o.major, e.Name)
 	}
 	if stands {
-		run.second.Add(&Element{Major: major, Name: e.Name})
+		run.secondary.Add(&Element{Major: major, Name: e.Name})
 	}
 }
 
@@ -221,7 +217,7 @@ func (k *collection) leaveCold(e *Element) {
 }
 
 func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
-	handle, k := x.meetCollection(&p.met, r.attr.Type, r.collection)
+	handle, k := x.ensureCollection(&p.collections, r.attr.Type, r.collection)
 	if Type(k.typ) != r.attr.Type || r.changes <= k.changes {
 		return errRecord
 	}
@@ -230,8 +226,8 @@ func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
 		e.Major = x.hash.name(e.Name)
 	}
 	root := &k.root
-	if r.ofSide() {
-		root = &k.scores
+	if r.isStreamMeta() {
+		root = &k.secondary
 	}
 	old, had := x.forest.Find(*root, e.Major, e.Name)
 	deletes := !r.putsElement()
@@ -239,44 +235,44 @@ func (x *index) replayElement(p *replayer, r *record, rev Revision) error {
 	switch {
 	case had:
 		old.Name, old.Value = e.Name, append([]byte(nil), old.Value...)
-		x.endElement(handle, k, &old, rev, deletes)
+		x.supersedeElement(handle, k, &old, rev, deletes)
 	case rev.Main > x.compacted:
-		x.endElement(handle, k, nil, rev, deletes)
+		x.supersedeElement(handle, k, nil, rev, deletes)
 	default:
-		x.passed(k, rev, deletes)
+		x.advanceBase(k, rev, deletes)
 	}
-	if k.past != 0 {
-		x.elementPast(k.past).cell = p.met.cells[p.met.at]
+	if k.history != 0 {
+		x.oldElement(k.history).cell = p.collections.cells[p.collections.at]
 	}
 	k.modMain, k.modSub = rev.Main, rev.Sub
 	switch {
-	case r.ofSide() && !deletes:
+	case r.isStreamMeta() && !deletes:
 		x.forest.Put(root, e)
-	case r.ofSide() && had:
+	case r.isStreamMeta() && had:
 		x.forest.Delete(root, e.Major, e.Name)
-	case r.ofSide():
+	case r.isStreamMeta():
 	case !deletes:
-		if !p.hot {
+		if !p.loadValues {
 			k.leaveCold(e)
 		}
 		if had {
-			k.count(&old, e)
+			k.countVolatile(&old, e)
 		} else {
-			k.count(nil, e)
+			k.countVolatile(nil, e)
 		}
 		x.putElement(k, e, &old, had)
 	case had:
-		k.count(&old, nil)
+		k.countVolatile(&old, nil)
 		x.dropElement(k, &old)
 	}
 	return nil
 }
 
-// dropUnnamed hands collections without a key to compaction.
-func (x *index) dropUnnamed() {
+// dropOrphans marks collections without a key as unreachable.
+func (x *index) dropOrphans() {
 	for ref := x.colls.Next(0); ref != 0; ref = x.colls.Next(ref) {
 		if k := x.collection(uint32(ref)); k.flags&(collUsed|collBound) == collUsed {
-			x.letGo(uint32(ref))
+			x.markUnreachable(uint32(ref))
 		}
 	}
 }

@@ -7,55 +7,53 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// Tree holds elements in an order: see package ranked for its methods. It is a small value without resources, and valid as long as the view
-// that it came from.
+// Tree holds ordered elements: see package ranked for its methods. It is a small value that owns no resources, and is valid as long as the view that it came from.
 type Tree struct {
 	f    *ranked.Forest
 	root ranked.Root
-	hold *hold // nil unless the collection is held: see Hold
+	pin  *pin // nil unless the collection is pinned: see View.FixRevision
 }
 
 // Len returns the number of elements.
 func (t Tree) Len() int { return t.f.Len(t.root) }
 
-// Find returns the element at a place.
+// Find returns the element at a position.
 func (t Tree) Find(major uint64, name []byte) (Element, bool) { return t.f.Find(t.root, major, name) }
 
 // At returns the element of a rank, the first being 0.
 func (t Tree) At(rank int) (Element, bool) { return t.f.At(t.root, rank) }
 
-// Rank returns how many elements are in front of a place, and whether there is one at it.
+// Rank returns how many elements precede a position, and whether there is an element at that position.
 func (t Tree) Rank(major uint64, name []byte) (int, bool) { return t.f.Rank(t.root, major, name) }
 
 // Ascend calls fn with the elements from a rank on, until fn returns false. The element is the same object each time. fn must not change the
 // collection.
 func (t Tree) Ascend(rank int, fn func(*Element) bool) {
-	if t.hold == nil {
+	if t.pin == nil {
 		t.f.Ascend(t.root, rank, fn)
 	} else {
-		t.walkHeld(max(rank, 0), 1, fn)
+		t.walkPinned(max(rank, 0), 1, fn)
 	}
 }
 
 // Descend is Ascend in the opposite direction.
 func (t Tree) Descend(rank int, fn func(*Element) bool) {
-	if t.hold == nil {
+	if t.pin == nil {
 		t.f.Descend(t.root, rank, fn)
 	} else {
-		t.walkHeld(min(rank, t.Len()-1), -1, fn)
+		t.walkPinned(min(rank, t.Len()-1), -1, fn)
 	}
 }
 
-// Collection has the elements of a key. Those of a List and a Stream are in the order of their places. Those of a Hash, Set and ZSet are in
-// the order of their names' hashes, which is also the order of SCAN, and the same on every replica and after a start.
+// Collection holds the elements of a key. Those of a List and a Stream are ordered by position. Those of a Hash, Set and ZSet are ordered by the hash of their names, which is also the order of SCAN, and is the same on every replica and after a restart.
 type Collection struct {
 	Tree
-	Scores   Tree // for a zset: members by score, then name. Major is ScoreMajor; of the other fields only Name is set
-	Side     Tree // for a stream: what it has beside its entries (see side.go)
-	Due      Tree // for others: elements with a deadline, by deadline, then name. Major is the deadline; of the other fields only Name is set
-	Volatile int  // elements with a deadline
-	ID       Revision
-	s        *Store
+	Scores    Tree // for a zset: members by score, then name. Major is ScoreMajor; of the other fields only Name is set
+	Meta      Tree // for a stream: its metadata (see stream_meta.go)
+	Deadlines Tree // for others: elements with a deadline, by deadline, then name. Major is the deadline; of the other fields only Name is set
+	Volatile  int  // elements with a deadline
+	ID        Revision
+	s         *Store
 }
 
 // Lookup returns the element of a name in a Hash, Set or ZSet.
@@ -63,17 +61,17 @@ func (c Collection) Lookup(name []byte) (Element, bool) { return c.Find(c.s.hash
 
 // Bytes estimates the memory that the elements take.
 func (c Collection) Bytes() int64 {
-	second := c.second()
+	second := c.secondaryTree()
 	return int64(slab.Size(collectionSize)) + c.f.Bytes(c.root) + second.f.Bytes(second.root)
 }
 
-// second returns the tree beside the root.
-func (c Collection) second() Tree {
+// secondaryTree returns whichever of Scores, Meta and Deadlines the collection has.
+func (c Collection) secondaryTree() Tree {
 	switch {
-	case c.Side.f != nil:
-		return c.Side
-	case c.Due.f != nil:
-		return c.Due
+	case c.Meta.f != nil:
+		return c.Meta
+	case c.Deadlines.f != nil:
+		return c.Deadlines
 	}
 	return c.Scores
 }
@@ -98,31 +96,31 @@ func (c Collection) Scan(cursor uint64, count int, fn func(*Element)) (next uint
 	return next
 }
 
-// Collection returns the elements of an item whose type has elements. The view must be of the present.
+// Collection returns the elements of an item whose type has elements. The view must show the current state.
 func (v View) Collection(it Item) Collection {
-	c, err := v.PastCollection(it)
+	c, err := v.HistoricalCollection(it)
 	if err != nil {
 		panic(fmt.Sprintf("mvcc: elements of key %q at %d, where %d is compacted: %v", it.Key, v.main, v.s.compacted, err))
 	}
 	return c
 }
 
-// PastCollection is Collection for views of the past as well. It reads from disk what has changed since. Its errors are those of Hold.
-func (v View) PastCollection(it Item) (Collection, error) {
+// HistoricalCollection is Collection for any view, including historical ones. It reads from disk whatever has changed since the view's revision. It returns the same errors as Pin.
+func (v View) HistoricalCollection(it Item) (Collection, error) {
 	if it.coll == 0 {
 		panic(fmt.Sprintf("mvcc: key %q of type %d has no elements", it.Key, it.Type))
 	}
 	k := v.s.collection(it.coll)
 	if k.flags&collPartial != 0 {
-		return v.s.fork.partial(it.coll, k), nil
+		return v.s.scratch.partial(it.coll, k), nil
 	}
 	if k.modMain <= v.main {
-		return v.s.open(v.s.forest, k, k.root, k.scores), nil
+		return v.s.open(v.s.forest, k, k.root, k.secondary), nil
 	}
 	return v.s.rebuildCollection(it, v.main, nil)
 }
 
-// Collection is View.Collection of the present.
+// Collection is View.Collection for the current state.
 func (tx *Tx) Collection(it Item) Collection { return tx.s.View().Collection(it) }
 
 func (s *Store) open(f *ranked.Forest, k *collection, root, scores ranked.Root) Collection {
@@ -131,9 +129,9 @@ func (s *Store) open(f *ranked.Forest, k *collection, root, scores ranked.Root) 
 	case ZSet:
 		c.Scores = second
 	case Stream:
-		c.Side = second
+		c.Meta = second
 	default:
-		c.Due = second
+		c.Deadlines = second
 	}
 	return c
 }
@@ -149,11 +147,11 @@ func (s *Store) FirstDeadline(ref Ref) int64 {
 	if k.volatile == 0 {
 		return 0
 	}
-	first, _ := s.forest.At(k.scores, 0)
+	first, _ := s.forest.At(k.secondary, 0)
 	return int64(first.Major)
 }
 
-// LastDeadline returns the time at which the last element of an item is due, or 0 if one never is. It looks at the present, whatever the view.
+// LastDeadline returns the time at which an item's last element expires, or 0 if some element never does. It uses the current state, regardless of the view.
 func (v View) LastDeadline(it Item) int64 {
 	if it.coll == 0 {
 		return 0
@@ -163,16 +161,16 @@ func (v View) LastDeadline(it Item) int64 {
 	if n == 0 || int(k.volatile) != n {
 		return 0
 	}
-	last, _ := v.s.forest.At(k.scores, n-1)
+	last, _ := v.s.forest.At(k.secondary, n-1)
 	return int64(last.Major)
 }
 
 func newPrivateForest() *ranked.Forest {
-	return ranked.New(slab.New(slab.Options{Narrow: true, Brief: true}), slab.New(slab.Options{Brief: true}))
+	return ranked.New(slab.New(slab.Options{Narrow: true, Temporary: true}), slab.New(slab.Options{Temporary: true}))
 }
 
-// pastElement reads the record of an element, live or superseded, and reports whether the element is on the side of a stream.
-func (s *Store) pastElement(key []byte, rev Revision) (e *Element, side bool) {
+// readElementRecord reads the record of an element, live or superseded, and reports whether the element is stream metadata.
+func (s *Store) readElementRecord(key []byte, rev Revision) (e *Element, meta bool) {
 	r, err := s.readRecord(rev)
 	if err == nil && !r.putsElement() {
 		err = errRecord
@@ -183,7 +181,7 @@ func (s *Store) pastElement(key []byte, rev Revision) (e *Element, side bool) {
 	if layout(r.attr.Type) == ranked.Hashed {
 		r.element.Major = s.hash.name(r.element.Name)
 	}
-	return &r.element, r.ofSide()
+	return &r.element, r.isStreamMeta()
 }
 
 // CollectionID returns the revision that created the collection of an item whose type has elements.
@@ -195,8 +193,8 @@ func (s *Store) changeAt(k *collection, main uint64) (rev Revision, seq uint64) 
 	if k.modMain <= main {
 		return k.mod(), k.changes
 	}
-	if ref := s.elementPastAt(k, main); ref != 0 {
-		p := s.elementPast(ref)
+	if ref := s.oldElementAt(k, main); ref != 0 {
+		p := s.oldElement(ref)
 		return Revision{p.toMain, p.toSub}, p.seq
 	}
 	if k.freed > 0 {
@@ -228,11 +226,11 @@ func (v View) ChangesBefore(it Item, rev Revision) uint64 {
 	return k.freed
 }
 
-// elementPastAt returns the newest past that ended at or before the end of main, which must not be below the compacted revision.
-func (s *Store) elementPastAt(k *collection, main uint64) uint32 {
-	ref := k.past
+// oldElementAt returns the newest old version that was superseded at or before the end of main, which must not be below the compacted revision.
+func (s *Store) oldElementAt(k *collection, main uint64) uint32 {
+	ref := k.history
 	for ref != 0 {
-		p := s.elementPast(ref)
+		p := s.oldElement(ref)
 		switch {
 		case p.toMain <= main:
 			return ref

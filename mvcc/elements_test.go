@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 )
 
-// The model of a collection is a text with one line for each element, sorted by place.
+// The model of a collection is a text with one line for each element, sorted by position.
 
 // elements returns that text for a collection, and checks the order of the collection.
 func (m *sim) elements(c Collection, t Type) []byte {
@@ -48,8 +48,8 @@ func (m *sim) elements(c Collection, t Type) []byte {
 	case ZSet:
 		m.checkScores(c)
 	case Stream:
-		c.Side.Ascend(0, func(e *Element) bool {
-			lines = append(lines, sideMark+elementLine(t, e))
+		c.Meta.Ascend(0, func(e *Element) bool {
+			lines = append(lines, metaMark+elementLine(t, e))
 			return true
 		})
 	default:
@@ -77,7 +77,7 @@ func (m *sim) checkScores(c Collection) {
 func (m *sim) checkDue(c Collection) {
 	m.t.Helper()
 	n := 0
-	c.Due.Ascend(0, func(d *Element) bool {
+	c.Deadlines.Ascend(0, func(d *Element) bool {
 		if e, ok := c.Lookup(d.Name); !ok || uint64(e.Deadline) != d.Major {
 			m.t.Fatalf("element %q has deadline %d, by deadline %d", d.Name, e.Deadline, d.Major)
 		}
@@ -97,15 +97,15 @@ func (m *sim) checkDue(c Collection) {
 }
 
 func elementLine(t Type, e *Element) string {
-	place := uint64(0)
-	if layout(t) == ranked.Placed {
-		place = e.Major
+	pos := uint64(0)
+	if layout(t) == ranked.Positional {
+		pos = e.Major
 	}
-	return fmt.Sprintf("%020d %q = %d:%016x @%d-%d !%d\n", place, e.Name, len(e.Value), xxhash.Sum64(e.Value), e.Main, e.Sub, e.Deadline)
+	return fmt.Sprintf("%020d %q = %d:%016x @%d-%d !%d\n", pos, e.Name, len(e.Value), xxhash.Sum64(e.Value), e.Main, e.Sub, e.Deadline)
 }
 
-// sideMark begins the line of an element on the side of a stream.
-const sideMark = "side "
+// metaMark begins the line of a stream metadata element.
+const metaMark = "side "
 
 // elementOp puts or deletes one element of a live collection.
 func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
@@ -115,7 +115,7 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 	}
 	if it.Type == List || it.Type == Stream {
 		if n := tx.Count(&it); n > 0 && rnd.IntN(5) == 0 {
-			m.cutOp(tx, ks, key, it, 1+rnd.IntN(n), rnd.IntN(2) == 0)
+			m.trimOp(tx, ks, key, it, 1+rnd.IntN(n), rnd.IntN(2) == 0)
 			return
 		}
 	}
@@ -134,16 +134,16 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 		}
 	}
 	rev, was := tx.Revision(), must(m.now.get(ks, key))
-	place := elementLine(it.Type, &Element{Major: e.Major, Name: e.Name})
-	place = place[:strings.Index(place, " = ")+3]
-	side := it.Type == Stream && rnd.IntN(2) == 0
-	if side {
-		place = sideMark + place
+	pos := elementLine(it.Type, &Element{Major: e.Major, Name: e.Name})
+	pos = pos[:strings.Index(pos, " = ")+3]
+	meta := it.Type == Stream && rnd.IntN(2) == 0
+	if meta {
+		pos = metaMark + pos
 	}
 	var lines []string
 	had := false
 	for _, l := range strings.SplitAfter(was.value, "\n") {
-		if strings.HasPrefix(l, place) {
+		if strings.HasPrefix(l, pos) {
 			had = true
 		} else if l != "" {
 			lines = append(lines, l)
@@ -151,8 +151,8 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 	}
 	if rnd.IntN(3) == 0 {
 		remove := func() bool { return tx.DeleteElement(it.Ref, e) }
-		if side {
-			remove = func() bool { return tx.DeleteSide(&it, e) }
+		if meta {
+			remove = func() bool { return tx.DeleteStreamMeta(&it, e) }
 		}
 		if got := remove(); got != had {
 			m.t.Fatalf("delete of element %q at %v: %v, want %v", e.Name, rev, got, had)
@@ -162,9 +162,9 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks Keyspace, key string) {
 		}
 	} else {
 		mark := ""
-		if side {
-			tx.PutSide(&it, e)
-			mark = sideMark
+		if meta {
+			tx.PutStreamMeta(&it, e)
+			mark = metaMark
 		} else if got := tx.PutElement(it.Ref, e); got == had {
 			m.t.Fatalf("put of element %q at %v added: %v", e.Name, rev, got)
 		}
@@ -184,13 +184,13 @@ func (m *sim) changeElements(ks Keyspace, key string, was modelVersion, lines []
 	m.now.keys[ks][key] = list
 }
 
-// cutOp cuts n elements off a live list or stream.
-func (m *sim) cutOp(tx *Tx, ks Keyspace, key string, it Item, n int, last bool) {
+// trimOp trims n elements from a live list or stream.
+func (m *sim) trimOp(tx *Tx, ks Keyspace, key string, it Item, n int, last bool) {
 	rev, was := tx.Revision(), must(m.now.get(ks, key))
-	lines := strings.SplitAfter(was.value, "\n") // in the order of their places, with the side behind
+	lines := strings.SplitAfter(was.value, "\n") // ordered by position, with the metadata at the end
 	lines = lines[:len(lines)-1]
 	count := tx.Count(&it)
-	tx.Cut(&it, last, n)
+	tx.Trim(&it, last, n)
 	if last {
 		lines = slices.Delete(lines, count-n, count)
 	} else {
@@ -208,12 +208,12 @@ func (m *sim) checkOwned() {
 			owned[c.handle()] = true
 		}
 	}
-	for i := range s.pasts.len {
-		switch p := s.past(s.pasts.at(i)); {
-		case p.flags&pastHolds != 0:
+	for i := range s.oldVersions.len {
+		switch p := s.oldVersion(s.oldVersions.at(i)); {
+		case p.flags&oldIsCollection != 0:
 			owned[p.handle()] = true
-		case p.flags&pastCut != 0:
-			owned[s.cutPast(s.pasts.at(i)).off] = true
+		case p.flags&oldIsTrim != 0:
+			owned[s.oldTrim(s.oldVersions.at(i)).removed] = true
 		}
 	}
 	for ref := s.colls.Next(0); ref != 0; ref = s.colls.Next(ref) {

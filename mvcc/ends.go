@@ -2,27 +2,27 @@ package mvcc
 
 import "fmt"
 
-// Commands that work at the ends of a list, or of a zset's scores, need no search: the key's item was found already, and the place is known.
+// Commands that work at the ends of a list, or of a zset's scores, need no search: the key's item has already been found, and the position is known.
 
 // seek returns the handle of a key's cell, or 0 if it has none. A key that was just written is often written again at once, so seek tries the
 // cell found last first, and then the next one that PrefetchWrites has found. Only the applier may call it.
 func (x *index) seek(sp *space, key []byte) uint32 {
-	if x.near != 0 && x.isCellOf(x.near, sp, key) {
-		return x.near
+	if x.lastFound != 0 && x.isCellOf(x.lastFound, sp, key) {
+		return x.lastFound
 	}
 	if len(x.expected) > 0 {
 		if ref := x.expected[0]; ref == 0 { // most likely this key, which does not exist
 			x.expected = x.expected[1:]
 		} else if x.isCellOf(ref, sp, key) {
-			x.near, x.expected = ref, x.expected[1:]
+			x.lastFound, x.expected = ref, x.expected[1:]
 			return ref
 		}
 	}
 	ref := sp.table.find(&x.heap, x.hash.name(key), key)
 	if ref == 0 {
-		return x.missed(sp, key)
+		return x.onMiss(sp, key)
 	}
-	x.near = ref
+	x.lastFound = ref
 	return ref
 }
 
@@ -35,7 +35,7 @@ func (h *heap) isCellOf(ref uint32, sp *space, key []byte) bool {
 func (tx *Tx) Count(it *Item) int {
 	k := tx.s.collection(it.coll)
 	if k.flags&collPartial != 0 {
-		return tx.s.fork.count(it.coll, k)
+		return tx.s.scratch.count(it.coll, k)
 	}
 	return tx.s.forest.Len(k.root)
 }
@@ -46,83 +46,83 @@ func (tx *Tx) End(it *Item, last bool) (Element, bool) {
 	return tx.s.forest.End(tx.s.elementsOf(it.coll).root, last)
 }
 
-// Push is PutElement for an element of a list or stream in front of all others, or behind them if last is true.
+// Push is PutElement for an element of a list or stream that goes before all others, or after them if last is true.
 func (tx *Tx) Push(it *Item, last bool, e Element) {
-	tx.takes(1, len(e.Name)+len(e.Value))
-	c, k := tx.ofItem(it, placed(it.Type))
-	u := tx.noteElement(it.coll, k, &e, nil, false)
+	tx.charge(1, len(e.Name)+len(e.Value))
+	c, k := tx.cellAndCollection(it, positionalType(it.Type))
+	u := tx.saveElementUndo(it.coll, k, &e, nil, false)
 	tx.recordElement(it.coll, k, &e, u)
 	tx.s.forest.Push(&k.root, last, &e)
-	tx.changed(ChangeElementPut, it.Ref, c, u)
+	tx.addElementChange(ChangeElementPut, it.Ref, c, u)
 }
 
 // Pop is DeleteElement for the first element of a list or stream, or for the last one. There must be one. It returns the element as it was,
 // valid until the next transaction.
 func (tx *Tx) Pop(it *Item, last bool) Element {
-	c, k := tx.ofItem(it, placed(it.Type))
+	c, k := tx.cellAndCollection(it, positionalType(it.Type))
 	e, ok := tx.s.forest.End(k.root, last)
 	if !ok {
 		panic(fmt.Sprintf("mvcc: an element of key %q at %v, which has none", it.Key, tx.Revision()))
 	}
-	tx.takes(1, len(e.Name)+e.Len())
-	u := tx.noteElement(it.coll, k, &Element{Major: e.Major, Name: e.Name}, &e, true)
-	tx.recordElementGone(it.coll, k, u)
+	tx.charge(1, len(e.Name)+e.Len())
+	u := tx.saveElementUndo(it.coll, k, &Element{Major: e.Major, Name: e.Name}, &e, true)
+	tx.recordElementRemoval(it.coll, k, u)
 	tx.s.forest.Pop(&k.root, last)
-	tx.changed(ChangeElementDelete, it.Ref, c, u)
+	tx.addElementChange(ChangeElementDelete, it.Ref, c, u)
 	return u.old
 }
 
 // PopScored is Pop for the member of a zset with the lowest score, or with the highest if last is true.
 func (tx *Tx) PopScored(it *Item, last bool) Element {
-	c, k := tx.ofItem(it, ZSet)
-	m, ok := tx.s.forest.End(k.scores, last)
+	c, k := tx.cellAndCollection(it, ZSet)
+	m, ok := tx.s.forest.End(k.secondary, last)
 	at := tx.seekElement(it.coll, k, 0, m.Name)
-	if !ok || !at.had {
+	if !ok || !at.found {
 		panic(fmt.Sprintf("mvcc: member %q of key %q at %v, which has no such member", m.Name, it.Key, tx.Revision()))
 	}
-	tx.takes(1, len(m.Name))
-	u := tx.removeSought(it.coll, k, at)
-	tx.s.forest.Pop(&k.scores, last)
-	tx.changed(ChangeElementDelete, it.Ref, c, u)
+	tx.charge(1, len(m.Name))
+	u := tx.removeFound(it.coll, k, at)
+	tx.s.forest.Pop(&k.secondary, last)
+	tx.addElementChange(ChangeElementDelete, it.Ref, c, u)
 	return u.old
 }
 
 // RemoveAt is DeleteElement for the member of a set that has a rank. There must be one. It returns the member as it was, valid until the next
 // transaction.
 func (tx *Tx) RemoveAt(it *Item, rank int) Element {
-	c, k := tx.ofItem(it, Set)
-	at := &tx.sought
+	c, k := tx.cellAndCollection(it, Set)
+	at := &tx.lookup
 	at.handle = 0
-	if !tx.s.forest.SeekRank(k.root, rank, &at.place) {
+	if !tx.s.forest.SeekRank(k.root, rank, &at.spot) {
 		panic(fmt.Sprintf("mvcc: member %d of key %q at %v, which has %d", rank, it.Key, tx.Revision(), tx.s.forest.Len(k.root)))
 	}
-	tx.takes(1, len(at.place.Entry.Name))
-	at.major = at.place.Entry.Major
-	u := tx.removeSought(it.coll, k, at)
-	tx.changed(ChangeElementDelete, it.Ref, c, u)
+	tx.charge(1, len(at.spot.Entry.Name))
+	at.major = at.spot.Entry.Major
+	u := tx.removeFound(it.coll, k, at)
+	tx.addElementChange(ChangeElementDelete, it.Ref, c, u)
 	return u.old
 }
 
-// removeSought removes the element that was looked up last, which must exist, from the root alone.
-func (tx *Tx) removeSought(handle uint32, k *collection, at *sought) *elementUndo {
-	e := &at.place.Entry
-	u := tx.noteElement(handle, k, &Element{Major: at.major, Name: e.Name}, e, true)
-	tx.recordElementGone(handle, k, u)
-	k.count(&u.old, nil)
-	tx.s.forest.DeleteAt(&k.root, &at.place)
+// removeFound removes the element that was looked up last, which must exist, from the primary tree only.
+func (tx *Tx) removeFound(handle uint32, k *collection, at *elementLookup) *elementUndo {
+	e := &at.spot.Entry
+	u := tx.saveElementUndo(handle, k, &Element{Major: at.major, Name: e.Name}, e, true)
+	tx.recordElementRemoval(handle, k, u)
+	k.countVolatile(&u.old, nil)
+	tx.s.forest.DeleteAt(&k.root, &at.spot)
 	return u
 }
 
-// placed returns t if its elements have places, and List otherwise.
-func placed(t Type) Type {
+// positionalType returns t if its elements are ordered by position, and List otherwise.
+func positionalType(t Type) Type {
 	if t == Stream {
 		return t
 	}
 	return List
 }
 
-// ofItem returns the cell and the collection of an item. The item must be of that type, and the live version of its key.
-func (tx *Tx) ofItem(it *Item, t Type) (*cell, *collection) {
+// cellAndCollection returns the cell and the collection of an item. The item must be of that type, and the live version of its key.
+func (tx *Tx) cellAndCollection(it *Item, t Type) (*cell, *collection) {
 	return tx.cellOf(it, t), tx.s.elementsOf(it.coll)
 }
 

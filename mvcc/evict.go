@@ -6,12 +6,11 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// DataMemory is the memory that maxmemory bounds under a policy that evicts: everything that grows with the keys. It includes neither the
-// allocator's reserve nor the engine's caches, whose sizes are set separately.
+// DataMemory is the memory that maxmemory limits under an eviction policy: everything that grows with the keys. It includes neither the allocator's reserve nor the engine's caches, whose sizes are configured separately.
 type DataMemory struct {
 	Used int64
-	// Past estimates how much of Used compaction could free: superseded versions, deleted keys, dropped keyspaces.
-	Past int64
+	// History estimates how much of Used compaction could free: superseded versions, deleted keys and dropped keyspaces.
+	History int64
 }
 
 // elementBytes estimates the size of an element's record where nothing has measured it.
@@ -21,8 +20,8 @@ const elementBytes = 48
 func (s *Store) DataMemory() DataMemory {
 	x := s.index
 	cells, tables := x.cells.Stats(), x.tables.Stats()
-	history := x.pastSlab.Stats().Used + int64(x.pasts.len)*4
-	m := DataMemory{Past: history + x.pastValues()}
+	history := x.historySlab.Stats().Used + int64(x.oldVersions.len)*4
+	m := DataMemory{History: history + x.historyValueBytes()}
 	m.Used = cells.Used + x.valuesAndElements() + tables.Used + cells.Slots*treeBytes + history
 	if cells.Slots == 0 {
 		return m
@@ -33,13 +32,12 @@ func (s *Store) DataMemory() DataMemory {
 			live += int64(sp.live)
 		}
 	}
-	m.Past += (cells.Slots - live) * ((cells.Used+tables.Used)/cells.Slots + treeBytes)
-	m.Past = min(m.Past, m.Used)
+	m.History += (cells.Slots - live) * ((cells.Used+tables.Used)/cells.Slots + treeBytes)
+	m.History = min(m.History, m.Used)
 	return m
 }
 
-// KeyMemory returns the memory that a key takes now: its record, its places in tree and table, its value if that is in memory, and its
-// elements. It returns 0 for a handle that outlived its key. It needs RLock.
+// KeyMemory returns the memory that a key uses now: its cell, its entries in the tree and the table, its value if resident, and its elements. It returns 0 for a handle that outlived its key. It needs RLock.
 func (s *Store) KeyMemory(ref Ref) int64 {
 	c := s.validCell(ref)
 	if c == nil {
@@ -57,25 +55,24 @@ func (s *Store) KeyMemory(ref Ref) int64 {
 	return n + s.tables.Stats().Used/max(1, s.cells.Stats().Slots)
 }
 
-// valuesAndElements returns the memory of all values and elements, including those of the past.
+// valuesAndElements returns the memory of all values and elements, including those in history.
 func (x *index) valuesAndElements() int64 {
 	return x.values.Stats().Used + x.colls.Stats().Used + x.leaves.Stats().Used + x.forest.Heap()
 }
 
-// pastValues is the part of valuesAndElements that only the past holds.
-func (x *index) pastValues() int64 {
-	return x.endedBytes - x.endedFreed + x.unreachableBytes + x.droppedBytes
+// historyValueBytes returns the part of valuesAndElements that only history retains.
+func (x *index) historyValueBytes() int64 {
+	return x.deletedBytes - x.deletedBytesFreed + x.unreachableBytes + x.droppedBytes
 }
 
-// shareOf estimates the memory of the values and elements in a keyspace that is being dropped. It is exact if no other keyspace has keys.
-// Otherwise it goes by the number of keys, as measuring would add work to every change.
-func (x *index) shareOf(sp *space) int64 {
+// estimateSpaceBytes estimates the memory of the values and elements in a keyspace that is being dropped. It is exact if no other keyspace has keys. Otherwise it is proportional to the number of keys, since measuring would add work to every change.
+func (x *index) estimateSpaceBytes(sp *space) int64 {
 	keys := max(int(x.cells.Stats().Slots)-x.dropped-x.tombs.len, sp.live, 1)
-	return int64(float64(max(0, x.valuesAndElements()-x.pastValues())) * float64(sp.live) / float64(keys))
+	return int64(float64(max(0, x.valuesAndElements()-x.historyValueBytes())) * float64(sp.live) / float64(keys))
 }
 
-// lighten subtracts memory that a dropped keyspace does not hold any more from its share.
-func (x *index) lighten(sp *space, bytes int64) {
+// releaseDroppedBytes subtracts freed memory from the estimate for a dropped keyspace.
+func (x *index) releaseDroppedBytes(sp *space, bytes int64) {
 	bytes = min(bytes, sp.bytes)
 	sp.bytes -= bytes
 	x.droppedBytes -= bytes
@@ -84,5 +81,5 @@ func (x *index) lighten(sp *space, bytes int64) {
 // collectionBytes returns the memory of a collection and its elements.
 func (x *index) collectionBytes(handle uint32) int64 {
 	k := x.collection(handle)
-	return int64(slab.Size(int(unsafe.Sizeof(*k)))) + x.forest.Bytes(k.root) + x.forest.Bytes(k.scores)
+	return int64(slab.Size(int(unsafe.Sizeof(*k)))) + x.forest.Bytes(k.root) + x.forest.Bytes(k.secondary)
 }

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestDataMemoryAddsUp compares the figures: KeyMemory of a key must be what DataMemory gains when the key is made and loses when it is
-// deleted.
+// TestDataMemoryAddsUp checks that a key's KeyMemory equals what DataMemory gains when the key is created and loses when it is deleted.
 func TestDataMemoryAddsUp(t *testing.T) {
 	s := newStore(t)
 	index := uint64(0)
@@ -30,8 +29,8 @@ func TestDataMemoryAddsUp(t *testing.T) {
 		}
 	})
 	full := s.DataMemory()
-	if full.Past != 0 {
-		t.Errorf("nothing is superseded, and %d bytes are of the past", full.Past)
+	if full.History != 0 {
+		t.Errorf("nothing is superseded, and %d bytes are of the past", full.History)
 	}
 	var sum int64
 	v := s.View()
@@ -48,7 +47,7 @@ func TestDataMemoryAddsUp(t *testing.T) {
 		}
 	})
 	half := s.DataMemory()
-	if live := half.Used - half.Past; live < full.Used*45/100 || live > full.Used*55/100 {
+	if live := half.Used - half.History; live < full.Used*45/100 || live > full.Used*55/100 {
 		t.Errorf("half of %d bytes deleted leaves %d of %d", full.Used, live, half.Used)
 	}
 	run(func(tx *Tx) {
@@ -60,13 +59,13 @@ func TestDataMemoryAddsUp(t *testing.T) {
 		run(func(tx *Tx) { tx.CompactStep(1000) })
 	}
 	run(func(tx *Tx) { tx.Flush(0) })
-	if m := s.DataMemory(); m.Used-m.Past > full.Used/50 {
-		t.Errorf("a flushed store still has %d bytes of %d that are not of the past", m.Used-m.Past, m.Used)
+	if m := s.DataMemory(); m.Used-m.History > full.Used/50 {
+		t.Errorf("a flushed store still has %d bytes of %d that are not of the past", m.Used-m.History, m.Used)
 	}
 }
 
-// TestPastOfCollections: the memory of superseded collections counts as past, however large their elements are, until it is freed.
-func TestPastOfCollections(t *testing.T) {
+// TestHistoryOfCollections: the memory of superseded collections counts as history, however large their elements are, until it is freed.
+func TestHistoryOfCollections(t *testing.T) {
 	for _, name := range []string{"%d", "a member of some length, %d"} {
 		s := newStore(t)
 		const keys, elements = 500, 100
@@ -79,11 +78,11 @@ func TestPastOfCollections(t *testing.T) {
 			}
 		})
 		full := s.DataMemory()
-		data := full.Used - full.Past
+		data := full.Used - full.History
 		check := func(when string, percent int64) {
 			t.Helper()
 			m := s.DataMemory()
-			if live := m.Used - m.Past; live < data*(percent-5)/100 || live > data*(percent+5)/100 {
+			if live := m.Used - m.History; live < data*(percent-5)/100 || live > data*(percent+5)/100 {
 				t.Errorf("%q, %s: %d of %d bytes are not of the past, want %d %% of %d", name, when, live, m.Used, percent, data)
 			}
 		}

@@ -7,17 +7,15 @@ import (
 	"math"
 )
 
-// Filler makes the first content of a new store, such as the data of another server. Transactions would cost several times as much for each
-// key: they keep notes for undo, and a history that nobody will read. Instead, a Filler writes the records that a start would find, and
-// puts them into the index by the same steps as a start (replay.go). So a filled store is in the state that it has after the next start.
+// Filler writes the initial content of a new store, such as the data of another server. Transactions would cost several times as much per key, because they keep undo entries and a history that nobody will read. Instead, a Filler writes the records that startup would find, and indexes them with the same code as startup (replay.go). So a filled store is in the same state as after a restart.
 //
-// Each key takes a main revision, and its elements the subs. All of them are compacted, except for the last state.
+// Each key takes a main revision, and its elements take the sub revisions. Everything except the final state is compacted.
 type Filler struct {
 	s      *Store
 	b      *Batch
 	next   Revision
 	page   *block     // records for the index
-	coll   collection // the one that is being filled; only what its records need
+	coll   collection // the collection being filled; only the fields that its records need
 	record []byte
 
 	full, spare chan *block // to and from the goroutine that builds the index; nil if there is none
@@ -34,8 +32,8 @@ func (s *Store) Fill(produce func(f *Filler) error) error {
 		panic(fmt.Sprintf("mvcc: a store of revision %d is to be filled", s.current))
 	}
 	f := &Filler{s: s, b: s.Begin(), next: Revision{Main: 1}, page: &block{}}
-	s.compacted = math.MaxUint64 // nothing that is read now has a past
-	s.fresh = &names{spaces: map[Keyspace]*spaceNames{}}
+	s.compacted = math.MaxUint64 // the records that follow leave no history
+	s.filling = &names{spaces: map[Keyspace]*spaceNames{}}
 	f.replay.last = math.MaxUint64
 	if err := f.run(produce); err != nil {
 		return errors.Join(fmt.Errorf("fill %s: %w", s.o.Dir, err), f.b.db.Close())
@@ -49,8 +47,8 @@ func (s *Store) Fill(produce func(f *Filler) error) error {
 	})
 	f.begin()
 	s.current, s.compacted = f.next.Main-1, f.next.Main-1
-	twice := s.fresh.twice
-	s.fresh = nil
+	twice := s.filling.hasDuplicate
+	s.filling = nil
 	if err := f.b.Commit(0); err != nil {
 		return err
 	}
@@ -66,7 +64,7 @@ func (s *Store) Fill(produce func(f *Filler) error) error {
 // run runs produce, and builds the index on another goroutine meanwhile if Options.Run can do that.
 func (f *Filler) run(produce func(f *Filler) error) (err error) {
 	if f.s.o.Run == nil {
-		return errors.Join(produce(f), f.turn())
+		return errors.Join(produce(f), f.flushPage())
 	}
 	f.full, f.spare = make(chan *block, pagesMax), make(chan *block, pagesMax)
 	for range pagesMax - 1 {
@@ -75,7 +73,7 @@ func (f *Filler) run(produce func(f *Filler) error) (err error) {
 	var wrong error
 	f.s.o.Run(2, func(job int) {
 		if job == 0 {
-			err = errors.Join(produce(f), f.turn())
+			err = errors.Join(produce(f), f.flushPage())
 			close(f.full)
 			return
 		}
@@ -89,12 +87,12 @@ func (f *Filler) run(produce func(f *Filler) error) (err error) {
 	return errors.Join(err, wrong)
 }
 
-// turn hands the records to the index, and their rows to Pebble.
-func (f *Filler) turn() error {
+// flushPage passes the records to the index, and their rows to Pebble.
+func (f *Filler) flushPage() error {
 	f.b.closeChunk()
 	rows := f.b.db
 	f.b.db = f.s.db.NewBatch()
-	if err := f.b.give(rows); err != nil {
+	if err := f.b.commitRows(rows); err != nil {
 		return err
 	}
 	if f.full == nil {
@@ -108,19 +106,19 @@ func (f *Filler) turn() error {
 // index puts a block of records into the index.
 func (f *Filler) index(page *block) error {
 	err := f.s.replayBlock(page, &f.replay)
-	f.replay.met.forgetOthers()
+	f.replay.collections.forgetOthers()
 	return err
 }
 
 // add adds the record of the next revision.
 func (f *Filler) add() error {
-	f.b.gather(f.next, f.record)
+	f.b.addRecord(f.next, f.record)
 	f.page.add(f.next, f.record)
 	f.next.Sub++
 	if len(f.page.buf) < blockBytes && f.page.rows < blockRows {
 		return nil
 	}
-	return f.turn()
+	return f.flushPage()
 }
 
 // begin begins the next key.
@@ -167,7 +165,7 @@ func (f *Filler) appendKey(db uint32, key []byte, a Attr, flags byte) {
 		flags |= flagDeadline
 	}
 	f.record = append(f.record[:0], recordFormat, kindPut, flags)
-	f.record = binary.AppendUvarint(f.record, uint64(original(db)))
+	f.record = binary.AppendUvarint(f.record, uint64(originalKeyspace(db)))
 	f.record = appendBytes(f.record, key)
 	f.record = append(f.record, byte(a.Type), a.Hint)
 	f.record = binary.AppendUvarint(f.record, 1)
@@ -179,14 +177,14 @@ func (f *Filler) appendKey(db uint32, key []byte, a Attr, flags byte) {
 // Add adds an element to the key that was made last. Elements of lists and streams come in their order.
 func (f *Filler) Add(e *Element) error { return f.addElement(e, false) }
 
-// AddSide adds an element to the side of the stream that was made last.
-func (f *Filler) AddSide(e *Element) error {
-	f.b.needFormat(sideFormat)
+// AddStreamMeta adds a metadata element to the stream that was made last.
+func (f *Filler) AddStreamMeta(e *Element) error {
+	f.b.requireFormat(streamMetaFormat)
 	return f.addElement(e, true)
 }
 
-func (f *Filler) addElement(e *Element, side bool) error {
+func (f *Filler) addElement(e *Element, meta bool) error {
 	f.coll.changes++
-	f.record = appendElement(f.record[:0], &f.coll, e, side, f.next)
+	f.record = appendElement(f.record[:0], &f.coll, e, meta, f.next)
 	return f.add()
 }

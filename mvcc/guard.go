@@ -1,7 +1,6 @@
 package mvcc
 
-// Questions that guards of transactions ask. The answers do not depend on how the log is cut into batches: they include changes that are not
-// in Pebble yet.
+// Queries for the guards of transactions. The results do not depend on how the log is split into batches, because they include changes that are not in Pebble yet.
 
 // Compacted is Store.Compacted.
 func (v View) Compacted() uint64 { return v.s.compacted }
@@ -31,8 +30,8 @@ func (v View) Last(ks Keyspace, key []byte) (last, before Revision, ok bool) {
 	if c == nil {
 		return Revision{}, Revision{}, false
 	}
-	if c.past != 0 && c.modMain > v.s.compacted {
-		before = v.s.past(c.past).from()
+	if c.history != 0 && c.modMain > v.s.compacted {
+		before = v.s.oldVersion(c.history).from()
 	}
 	return c.mod(), before, true
 }

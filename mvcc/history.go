@@ -5,8 +5,7 @@ import (
 	"math"
 )
 
-// Pasts are linked from new to old. A walk in the other direction searches each one by the jumps of the list, which costs less than reading
-// its record. Searches go by whole revisions, since one request may make a million changes of a key.
+// Old versions are linked from newest to oldest. A walk in the other direction finds each one through the list's jump pointers, which costs less than reading its record. Searches use full revisions, including Sub, since one request may change a key a million times.
 
 // EndOf returns the last possible revision of a main revision.
 func EndOf(main uint64) Revision { return Revision{main, math.MaxUint32} }
@@ -29,8 +28,8 @@ func (r Revision) Previous() Revision {
 
 // published lowers a revision to the newest one whose history the view shows.
 func (v View) published(to Revision) Revision {
-	if most := min(v.main, v.s.Revision()); to.Main > most {
-		return EndOf(most)
+	if limit := min(v.main, v.s.Revision()); to.Main > limit {
+		return EndOf(limit)
 	}
 	return to
 }
@@ -51,18 +50,18 @@ func (v View) Versions(ks Keyspace, key []byte, from, to Revision, newestFirst b
 	to = v.published(to)
 	now := c.mod().Compare(from) >= 0 && c.mod().Compare(to) <= 0
 	if newestFirst {
-		if !now || fn(s.versionNow(ref, c)) {
-			s.eachPast(c, to, func(p *past) bool { return p.from().Compare(from) >= 0 && fn(s.versionThen(c, p)) })
+		if !now || fn(s.currentVersion(ref, c)) {
+			s.eachOldVersion(c, to, func(p *oldVersion) bool { return p.from().Compare(from) >= 0 && fn(s.versionOfOld(c, p)) })
 		}
 		return
 	}
-	for p, _ := s.pastsAround(c, from); p != nil && p.from().Compare(to) <= 0; p, _ = s.pastsAround(c, p.from().Next()) {
-		if !fn(s.versionThen(c, p)) {
+	for p, _ := s.oldVersionsAround(c, from); p != nil && p.from().Compare(to) <= 0; p, _ = s.oldVersionsAround(c, p.from().Next()) {
+		if !fn(s.versionOfOld(c, p)) {
 			return
 		}
 	}
 	if now {
-		fn(s.versionNow(ref, c))
+		fn(s.currentVersion(ref, c))
 	}
 }
 
@@ -77,7 +76,7 @@ func (v View) BeforeNewest(ks Keyspace, key []byte, to uint64, n int) (rev Revis
 	if c.modMain <= end.Main {
 		n--
 	}
-	v.s.eachPast(c, end, func(p *past) bool {
+	v.s.eachOldVersion(c, end, func(p *oldVersion) bool {
 		if n--; n < 0 {
 			rev = p.from()
 		}
@@ -96,58 +95,57 @@ func (v View) cellOf(ks Keyspace, key []byte) (uint32, *cell) {
 	return 0, nil
 }
 
-// eachPast calls fn with the pasts that begin at to or before, newest first, until fn returns false.
-func (s *Store) eachPast(c *cell, to Revision, fn func(*past) bool) {
-	for _, p := s.pastsAround(c, to.Next()); p != nil && fn(p); {
-		p = s.olderPast(p)
+// eachOldVersion calls fn with the old versions that begin at or before to, newest first, until fn returns false.
+func (s *Store) eachOldVersion(c *cell, to Revision, fn func(*oldVersion) bool) {
+	for _, p := s.oldVersionsAround(c, to.Next()); p != nil && fn(p); {
+		p = s.olderVersion(p)
 	}
 }
 
-// pastsAround returns the oldest past of a key that begins at rev or later, and the newest that begins before. Each is nil if there is none.
-func (s *Store) pastsAround(c *cell, rev Revision) (later, before *past) {
-	if c.past != 0 {
-		before = s.past(c.past)
+// oldVersionsAround returns a key's oldest old version that begins at or after rev, and the newest one that begins before rev. Each is nil if there is none.
+func (s *Store) oldVersionsAround(c *cell, rev Revision) (later, before *oldVersion) {
+	if c.history != 0 {
+		before = s.oldVersion(c.history)
 	}
 	for before != nil && before.from().Compare(rev) >= 0 {
-		if later = before; later.jump != 0 && later.jumpTo > s.compacted && s.past(later.jump).from().Compare(rev) >= 0 {
-			before = s.past(later.jump)
+		if later = before; later.jump != 0 && later.jumpTo > s.compacted && s.oldVersion(later.jump).from().Compare(rev) >= 0 {
+			before = s.oldVersion(later.jump)
 		} else {
-			before = s.olderPast(later)
+			before = s.olderVersion(later)
 		}
 	}
 	return later, before
 }
 
-// olderPast returns the past of a key before p, or nil if there is none or compaction may have freed it.
-func (s *Store) olderPast(p *past) *past {
+// olderVersion returns the version of a key before p, or nil if there is none or compaction may have freed it.
+func (s *Store) olderVersion(p *oldVersion) *oldVersion {
 	if p.next == 0 || p.fromMain <= s.compacted {
 		return nil
 	}
-	return s.past(p.next)
+	return s.oldVersion(p.next)
 }
 
 // ElementEvent is one change of a collection's elements.
 type ElementEvent struct {
-	Element        // the element that was put, or the place of one that was removed
-	Removed int    // how many elements were removed: 0 if one was put, more than 1 if a cut removed this one and all in front of it
-	Last    bool   // the cut removed this element and all behind it
+	Element        // the element that was put, or the position of one that was removed
+	Removed int    // how many elements were removed: 0 for a put, more than 1 if a trim removed this element and all before it
+	Last    bool   // the trim removed this element and all after it
 	Changes uint64 // number of the collection's changes so far, including this one
 }
 
-// ElementHistory is ElementChanges after the revision behind and up to the end of to, oldest first.
-func (v View) ElementHistory(it Item, behind Revision, to uint64, fn func(e *ElementEvent) bool) {
-	v.ElementChanges(it, behind.Next(), EndOf(to), false, fn)
+// ElementHistory is ElementChanges from just after a revision to the end of to, oldest first.
+func (v View) ElementHistory(it Item, after Revision, to uint64, fn func(e *ElementEvent) bool) {
+	v.ElementChanges(it, after.Next(), EndOf(to), false, fn)
 }
 
-// ElementChanges calls fn with the changes of a collection's elements at from..to, until fn returns false. It leaves out changes that only
-// compacted views could see, changes above Revision or above the view, and those of a stream's side. It reads the disk.
+// ElementChanges calls fn with the changes of a collection's elements at from..to, until fn returns false. It omits changes that only compacted views could see, changes above Revision or above the view, and changes of stream metadata. It reads the disk.
 func (v View) ElementChanges(it Item, from, to Revision, newestFirst bool, fn func(e *ElementEvent) bool) {
 	s, k := v.s, v.s.collection(it.coll)
 	if to = v.published(to); from.Main <= s.compacted {
 		from = Revision{Main: s.compacted + 1}
 	}
 	for from.Compare(to) <= 0 {
-		var p *elementPast
+		var p *oldElement
 		if newestFirst {
 			_, p = s.changesAround(k, to.Next())
 		} else {
@@ -167,28 +165,27 @@ func (v View) ElementChanges(it Item, from, to Revision, newestFirst bool, fn fu
 	}
 }
 
-// elementEvent reads a change of elements. It returns false for one of a stream's side.
+// elementEvent reads a change of elements. It returns false for a change of stream metadata.
 func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
 	r, err := s.readRecord(rev)
-	if err != nil || !r.ofElement() {
+	if err != nil || !r.isElementChange() {
 		panic(fmt.Sprintf("mvcc: record %v of an element of key %q: %v", rev, key, err))
 	}
-	e := ElementEvent{r.element, r.removed, r.kind == kindCut && r.flags&flagLast != 0, r.changes}
-	if r.kind == kindNoElement {
+	e := ElementEvent{r.element, r.removed, r.kind == kindTrim && r.flags&flagLast != 0, r.changes}
+	if r.kind == kindElementRemoved {
 		e.Removed = 1
 	}
-	return e, !r.ofSide()
+	return e, !r.isStreamMeta()
 }
 
-// changesAround returns the pasts of the oldest change of elements at rev or later, and of the newest before. Each is nil if there is none.
-// rev must be above the compacted revision.
-func (s *Store) changesAround(k *collection, rev Revision) (later, before *elementPast) {
-	for ref := k.past; ref != 0; {
-		p := s.elementPast(ref)
+// changesAround returns the old versions left by the oldest element change at or after rev, and by the newest one before rev. Each is nil if there is none. rev must be above the compacted revision.
+func (s *Store) changesAround(k *collection, rev Revision) (later, before *oldElement) {
+	for ref := k.history; ref != 0; {
+		p := s.oldElement(ref)
 		if p.to().Compare(rev) < 0 {
 			return later, p
 		}
-		if later = p; p.jump != 0 && p.jumpTo >= rev.Main && s.past(p.jump).to().Compare(rev) >= 0 {
+		if later = p; p.jump != 0 && p.jumpTo >= rev.Main && s.oldVersion(p.jump).to().Compare(rev) >= 0 {
 			ref = p.jump
 		} else {
 			ref = k.older(p)

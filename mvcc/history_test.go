@@ -123,8 +123,8 @@ func TestCompactGenerations(t *testing.T) {
 	}
 }
 
-// A search in a long past takes few steps, wherever compaction has ended.
-func TestPastSearchIsShort(t *testing.T) {
+// A search in a long history takes few steps, wherever compaction has stopped.
+func TestHistorySearchIsShort(t *testing.T) {
 	const versions = 20_000
 	s := newStore(t)
 	for i := range versions {
@@ -138,17 +138,17 @@ func TestPastSearchIsShort(t *testing.T) {
 		t.Fatal("no key")
 	}
 	for main := uint64(versions / 3); main < versions; main += 37 {
-		steps, p := 0, c.past
-		for s.past(p).fromMain > main {
-			if q := s.past(p); q.jump != 0 && q.jumpTo > main {
+		steps, p := 0, c.history
+		for s.oldVersion(p).fromMain > main {
+			if q := s.oldVersion(p); q.jump != 0 && q.jumpTo > main {
 				p = q.jump
 			} else {
 				p = q.next
 			}
 			steps++
 		}
-		if got := s.at(c, main); got != p || s.past(p).fromMain != main {
-			t.Fatalf("revision %d: past %d from %d, want %d", main, got, s.past(p).fromMain, p)
+		if got := s.oldVersionAt(c, main); got != p || s.oldVersion(p).fromMain != main {
+			t.Fatalf("revision %d: past %d from %d, want %d", main, got, s.oldVersion(p).fromMain, p)
 		}
 		if steps > 45 { // 3 log2(20,000)
 			t.Errorf("revision %d was found after %d steps", main, steps)
@@ -226,7 +226,7 @@ func TestFlushedKeyspaceGoesInSteps(t *testing.T) {
 		t.Errorf("history has %d versions after a flush of 100 keys", h.Versions)
 	}
 	apply(t, s, func(tx *Tx) {
-		for tx.CompactStep(10) == 10 { // cools
+		for tx.CompactStep(10) == 10 { // offloads the values
 		}
 	})
 	if v, err := s.At(1); err != nil || v.Len(v.Keyspace(0)) != 100 {

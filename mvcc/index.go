@@ -6,41 +6,40 @@ import (
 	"github.com/google/btree"
 )
 
-// index is everything that a store keeps in memory: the cells of every keyspace with their pasts, the bindings of databases, and the queues of
-// compaction. Tx and replay change it through the same methods; Tx also knows how to undo its changes.
+// index is everything that a store keeps in memory: the cells of every keyspace with their old versions, the bindings of databases, and the compaction queues. Tx and replay change it through the same methods; Tx can also undo its changes.
 type index struct {
 	heap
 	hash   hasher
 	spaces map[Keyspace]*space
 	nodes  *btree.FreeListG[uint32]
 
-	bound map[uint32][]binding // by database, ascending; a database that was never bound has its original keyspace
-	made  uint32               // keyspaces made by flushes
-	fresh *names               // while a new store is filled; else nil
-	fork  *Fork                // nil for a real store
+	bound       map[uint32][]binding // by database, ascending; a database that was never bound has its original keyspace
+	flushSpaces uint32               // number of keyspaces created by flushes
+	filling     *names               // non-nil only while a new store is being filled
+	scratch     *ScratchStore        // nil for a real store
 
-	pasts        queue[uint32]    // every past, in the order of to
-	tombs        queue[tombstone] // every tombstone whose row is on disk, in order
-	drops        queue[drop]      // keyspaces dropped and not yet gone, in order
-	binds        queue[rebound]   // bindings superseded whose row is on disk, in order
-	uncooled     queue[Keyspace]  // dropped keyspaces whose values are still in memory
-	uncooledFrom []byte           // the key at which coolSpace continues in the first of them
-	unreachable  queue[uint32]    // collections that no view reaches, to be emptied
-	ends         queue[ended]     // collections that only the past holds, in the order of their ends
-	stale        []Revision       // rows that a start found and that nothing needs
+	oldVersions  queue[uint32]            // all old versions, ordered by to
+	tombs        queue[tombstone]         // every tombstone whose row is on disk, in order
+	drops        queue[drop]              // dropped keyspaces that are not freed yet, in order
+	binds        queue[oldBinding]        // superseded bindings whose row is on disk, in order
+	toOffload    queue[Keyspace]          // dropped keyspaces whose values are still in memory
+	offloadFrom  []byte                   // the key at which offloadSpace continues in the first of them
+	unreachable  queue[uint32]            // collections that no view reaches, to be emptied
+	deletedColls queue[deletedCollection] // collections that only history retains, in order of deletion
+	stale        []Revision               // rows that startup found and that nothing needs
 
-	dropped             int    // keys in dropped keyspaces,
-	dropElements        int    // and elements of their collections, counted by coolSpace as it meets them
-	pastBytes           int64  // estimate of what the rows of pasts take on disk
-	endedElements       uint64 // elements of all collections that ever ended,
-	endedGone           uint64 // and of those that compaction has passed
-	unreachableElements int    // elements of the collections in unreachable; one that is in a second tree too counts twice
+	dropped              int    // keys in dropped keyspaces,
+	dropElements         int    // and elements of their collections, counted as offloadSpace visits them
+	historyDiskBytes     int64  // estimated size on disk of the rows of old versions
+	deletedElements      uint64 // elements of all collections ever deleted,
+	deletedElementsFreed uint64 // and of those that compaction has passed
+	unreachableElements  int    // elements of the collections in unreachable; one that is in a second tree too counts twice
 
-	// About how many bytes of memory only the past holds:
-	endedBytes       int64 // all collections that ever ended,
-	endedFreed       int64 // and those that compaction has passed;
-	unreachableBytes int64 // collections in unreachable;
-	droppedBytes     int64 // values and collections of dropped keyspaces
+	// Estimated bytes of memory that only history retains:
+	deletedBytes      int64 // all collections ever deleted,
+	deletedBytesFreed int64 // and those that compaction has passed;
+	unreachableBytes  int64 // collections in unreachable;
+	droppedBytes      int64 // values and collections of dropped keyspaces
 }
 
 // space has the keys of one keyspace.
@@ -71,14 +70,13 @@ type drop struct {
 	ks  Keyspace
 }
 
-type rebound struct {
+type oldBinding struct {
 	to, from Revision
 	database uint32
 }
 
-// madeFirst is the first keyspace id made by a flush. Smaller ids are original: database n has keyspace n+1 until it is bound to another one,
-// and that needs no row.
-const madeFirst = 1 << 31
+// firstFlushSpace is the first keyspace id that a flush creates. Smaller ids are the original ones: database n has keyspace n+1 until it is bound to another one, which needs no row.
+const firstFlushSpace = 1 << 31
 
 func newIndex(seed uint64, o *Options) *index {
 	return &index{
@@ -88,15 +86,15 @@ func newIndex(seed uint64, o *Options) *index {
 	}
 }
 
-func original(db uint32) Keyspace {
-	if db >= madeFirst-1 {
-		panic(fmt.Sprintf("mvcc: database %d, where %d is the last", db, madeFirst-2))
+func originalKeyspace(db uint32) Keyspace {
+	if db >= firstFlushSpace-1 {
+		panic(fmt.Sprintf("mvcc: database %d, where %d is the last", db, firstFlushSpace-2))
 	}
 	return Keyspace(db + 1)
 }
 
-// use returns the keys of the keyspace, and makes the keyspace if there is none.
-func (x *index) use(ks Keyspace) *space {
+// ensureSpace returns the keys of the keyspace, and makes the keyspace if there is none.
+func (x *index) ensureSpace(ks Keyspace) *space {
 	sp := x.spaces[ks]
 	if sp == nil {
 		if ks == 0 {
@@ -113,39 +111,39 @@ func (x *index) find(ks Keyspace, key []byte) (uint32, *cell) {
 	if sp := x.spaces[ks]; sp != nil {
 		if ref := sp.table.find(&x.heap, x.hash.name(key), key); ref != 0 {
 			return ref, x.cell(ref)
-		} else if ref = x.missed(sp, key); ref != 0 {
+		} else if ref = x.onMiss(sp, key); ref != 0 {
 			return ref, x.cell(ref)
 		}
 	}
 	return 0, nil
 }
 
-// end supersedes the cell's version.
-func (x *index) end(ref uint32, c *cell, to Revision, ownsRow bool) {
-	if x.fork != nil {
+// retireVersion supersedes the cell's version.
+func (x *index) retireVersion(ref uint32, c *cell, to Revision, ownsRow bool) {
+	if x.scratch != nil {
 		return
 	}
 	if ownsRow && c.collection() {
-		x.endCollection(c.handle(), to)
+		x.noteCollectionDeleted(c.handle(), to)
 	}
-	c.past = x.supersede(ref, c, to, ownsRow)
-	x.pasts.push(c.past)
-	x.pastBytes += unpackSize(x.past(c.past).size)
+	c.history = x.supersede(ref, c, to, ownsRow)
+	x.oldVersions.push(c.history)
+	x.historyDiskBytes += unpackSize(x.oldVersion(c.history).size)
 }
 
-// bury turns the cell into a tombstone. The caller must have freed its value or kept it elsewhere.
-func (x *index) bury(sp *space, ref uint32, c *cell, rev Revision) {
+// makeTombstone turns the cell into a tombstone. The caller must have freed its value or saved it elsewhere.
+func (x *index) makeTombstone(sp *space, ref uint32, c *cell, rev Revision) {
 	c.flags = c.flags&^(cellCold|cellLease) | cellTombstone
 	c.value, c.valueLen, c.lease, c.version = 0, 0, 0, 0
 	c.modMain, c.modSub = rev.Main, rev.Sub
-	if x.fork == nil {
+	if x.scratch == nil {
 		x.tombs.push(tombstone{rev, ref})
 	}
 	sp.live--
 }
 
-// rise makes the cell's next version. It is the first of a generation if the cell is new or a tombstone.
-func (x *index) rise(sp *space, c *cell, rev Revision, a Attr) {
+// nextVersion makes the cell's next version. It is the first of a generation if the cell is new or a tombstone.
+func (x *index) nextVersion(sp *space, c *cell, rev Revision, a Attr) {
 	if c.modMain == 0 || !c.live() {
 		c.flags &^= cellTombstone
 		c.createMain, c.createSub, c.version = rev.Main, rev.Sub, 0
@@ -156,8 +154,8 @@ func (x *index) rise(sp *space, c *cell, rev Revision, a Attr) {
 	c.setAttr(a)
 }
 
-// forget removes a cell altogether.
-func (x *index) forget(sp *space, ref uint32, c *cell) {
+// removeCell removes a cell altogether.
+func (x *index) removeCell(sp *space, ref uint32, c *cell) {
 	sp.table.remove(x.hash.name(x.key(c)), ref)
 	sp.tree.remove(ref)
 	x.freeCell(ref)
@@ -171,30 +169,30 @@ func (x *index) keyspace(db uint32, main uint64) Keyspace {
 			return list[i].ks
 		}
 	}
-	if x.fork != nil {
-		x.use(original(db)) // look-ups need it in order to miss
+	if x.scratch != nil {
+		x.ensureSpace(originalKeyspace(db)) // lookups reach onMiss only if the keyspace exists
 	}
-	return original(db)
+	return originalKeyspace(db)
 }
 
-// bind binds a database to a keyspace. It drops the keyspace dropped unless that is 0.
+// bind binds a database to a keyspace. If dropped is not 0, it drops that keyspace.
 func (x *index) bind(db uint32, ks, dropped Keyspace, rev Revision) {
 	if list := x.bound[db]; len(list) > 0 {
-		x.binds.push(rebound{rev, list[len(list)-1].from, db})
+		x.binds.push(oldBinding{rev, list[len(list)-1].from, db})
 	}
 	x.bound[db] = append(x.bound[db], binding{rev, ks})
 	if dropped != 0 {
-		x.markDropped(x.use(dropped), rev)
+		x.markDropped(x.ensureSpace(dropped), rev)
 	}
 }
 
 func (x *index) markDropped(sp *space, rev Revision) {
 	sp.drop = rev
-	sp.bytes = x.shareOf(sp)
+	sp.bytes = x.estimateSpaceBytes(sp)
 	x.droppedBytes += sp.bytes
 	x.dropped += sp.live
 	x.drops.push(drop{rev, sp.id})
-	x.uncooled.push(sp.id)
+	x.toOffload.push(sp.id)
 }
 
 // unbind undoes the newest bind.
@@ -208,9 +206,9 @@ func (x *index) unbind(db uint32, dropped Keyspace) {
 	if dropped != 0 {
 		sp := x.spaces[dropped]
 		sp.drop = Revision{}
-		x.lighten(sp, sp.bytes)
+		x.releaseDroppedBytes(sp, sp.bytes)
 		x.dropped -= sp.live
 		x.drops.popBack()
-		x.uncooled.popBack()
+		x.toOffload.popBack()
 	}
 }

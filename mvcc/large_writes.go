@@ -20,7 +20,7 @@ type largeWrites struct {
 // Unwrap returns the file system below.
 func (fs largeWrites) Unwrap() vfs.FS { return fs.FS }
 
-// Create is vfs.FS's.
+// Create implements vfs.FS.
 func (fs largeWrites) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	table := strings.HasSuffix(name, ".sst")
 	if table && fs.begin != nil {

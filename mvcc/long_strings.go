@@ -6,7 +6,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// This file keeps copies of long strings out of the store's lock.
+// This file avoids copying long strings while the store's lock is held.
 
 const (
 	// LongString is the length from which a copy of a string takes more than a few milliseconds.
@@ -24,8 +24,8 @@ func (h *heap) allocValue(n int) slab.Ref {
 	return h.values.AllocGrowing(largePrefix+n, largePrefix+stringMax)
 }
 
-// WarmLong is Warm for a long value. It releases the lock while it copies, so the applier must not call it.
-func (s *Store) WarmLong(l Loaded) {
+// MakeResidentLong is MakeResident for a long value. It releases the lock while it copies, so the applier must not call it.
+func (s *Store) MakeResidentLong(l Loaded) {
 	if s.coldCell(l.Ref, l.Mod, len(l.Value)) == nil {
 		return
 	}
@@ -50,7 +50,7 @@ func (p *PartHasher) longString(db uint32, it Item, pause Pause) {
 		p.cold = append(p.cold, coldItem{db, it})
 		return
 	}
-	value, sum := p.h.v.HoldValue(it), xxhash.New()
+	value, sum := p.h.v.PinValue(it), xxhash.New()
 	defer value.Release()
 	pause.during(func() {
 		piece := make([]byte, hashPiece)

@@ -17,19 +17,18 @@ func (s *Store) validCell(ref Ref) *cell {
 	return nil
 }
 
-// Access notes that a key was used. Cool then passes over it once, and Accessed returns the clock, of which 31 bits are kept. Access needs
-// only RLock.
+// Access records that a key was used. Offload then skips it once, and Accessed returns the clock, of which 31 bits are stored. Access needs only RLock.
 func (s *Store) Access(ref Ref, clock uint32) {
 	c := s.validCell(ref)
 	if c == nil {
 		return
 	}
-	if clock |= accessTouched; c.clock().Load() != clock { // storing nothing new lets processors share the cell of a hot key
+	if clock |= accessTouched; c.clock().Load() != clock { // skipping a redundant store lets CPUs share the cache line of a hot key
 		c.clock().Store(clock)
 	}
 }
 
-// Accessed returns the clock of the key's last Access, or 0 if there was none since the start.
+// Accessed returns the clock of the key's last Access, or 0 if there was none since startup.
 func (s *Store) Accessed(ref Ref) uint32 {
 	if c := s.validCell(ref); c != nil {
 		return c.clock().Load() &^ accessTouched
@@ -43,21 +42,21 @@ const treeBytes = 10
 
 // MemoryUsed reports the memory that the store takes. It needs RLock.
 func (s *Store) MemoryUsed() MemoryStats {
-	cells, values, pasts, tables := s.cells.Stats(), s.values.Stats(), s.pastSlab.Stats(), s.tables.Stats()
+	cells, values, history, tables := s.cells.Stats(), s.values.Stats(), s.historySlab.Stats(), s.tables.Stats()
 	colls, leaves := s.colls.Stats(), s.leaves.Stats()
 	nodes, queues, directories := s.forest.Heap(), s.queueBytes(), s.directoryBytes()
 	m := MemoryStats{
 		Records: cells.Used + colls.Used, Values: values.Used, Elements: leaves.Used + nodes,
-		History: pasts.Used + queues, Table: tables.Used + directories, Tree: cells.Slots * treeBytes,
-		Chunks: s.chunkBytes.Load(), Warm: s.forest.Warm(),
+		History: history.Used + queues, Table: tables.Used + directories, Tree: cells.Slots * treeBytes,
+		Chunks: s.chunkBytes.Load(), Offloadable: s.forest.OffloadableBytes(),
 	}
 	m.Heap = nodes + queues + directories + m.Tree + m.Chunks
-	for _, a := range []slab.Stats{cells, values, pasts, tables, colls, leaves} {
+	for _, a := range []slab.Stats{cells, values, history, tables, colls, leaves} {
 		m.Slack += a.Mapped - a.Used
 	}
 	e := s.db.Metrics()
 	memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
-	m.Reserved = memtables - min(memtables, s.Touched())
+	m.Reserved = memtables - min(memtables, s.MemtableBytesWritten())
 	m.Engine = memtables - m.Reserved + e.BlockCache.Size
 	m.Total = m.Records + m.Values + m.Elements + m.History + m.Tree + m.Table + m.Chunks + m.Slack + m.Engine
 	return m
@@ -65,7 +64,7 @@ func (s *Store) MemoryUsed() MemoryStats {
 
 // queueBytes returns the memory of the queues of garbage.
 func (x *index) queueBytes() int64 {
-	return x.pasts.bytes() + x.tombs.bytes() + x.unreachable.bytes() + x.ends.bytes() + int64(cap(x.stale))*int64(unsafe.Sizeof(Revision{}))
+	return x.oldVersions.bytes() + x.tombs.bytes() + x.unreachable.bytes() + x.deletedColls.bytes() + int64(cap(x.stale))*int64(unsafe.Sizeof(Revision{}))
 }
 
 // directoryBytes returns the memory of the tables without their segments.
@@ -91,6 +90,6 @@ func (s *Store) DiskObsolete() uint64 {
 
 // IndexMemory is the part of MemoryUsed that is cheap to compute: all but the engine. It needs RLock.
 func (s *Store) IndexMemory() int64 {
-	return s.cells.Stats().Mapped + s.values.Stats().Mapped + s.pastSlab.Stats().Mapped +
+	return s.cells.Stats().Mapped + s.values.Stats().Mapped + s.historySlab.Stats().Mapped +
 		s.tables.Stats().Mapped + s.colls.Stats().Mapped + s.leaves.Stats().Mapped + s.forest.Heap() + s.cells.Stats().Slots*treeBytes
 }

@@ -19,7 +19,7 @@ func TestMilestones(t *testing.T) {
 		t.Errorf("of an empty store: %v", got)
 	}
 	var all []Milestone
-	for i := range uint64(milestoneEvery * (milestonesKept + 3)) {
+	for i := range uint64(milestoneEvery * (milestonesRetained + 3)) {
 		b := s.Begin()
 		s.Lock()
 		tx := b.Tx()
@@ -42,7 +42,7 @@ func TestMilestones(t *testing.T) {
 		}
 		for _, n := range []int{1, 2, 9, 100} {
 			if got := s.Milestones(n); i%500 < 2 || rev%milestoneEvery == 0 {
-				if w := want[max(0, len(want)-min(n, milestonesKept)):]; !equalTail(got, w, n) {
+				if w := want[max(0, len(want)-min(n, milestonesRetained)):]; !equalTail(got, w, n) {
 					t.Fatalf("at %d: Milestones(%d) = %v, want %v", rev, n, got, w)
 				}
 			}

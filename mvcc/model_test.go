@@ -146,8 +146,8 @@ func (m *sim) checkScan(v View, ks Keyspace, keys []string) {
 	}
 }
 
-// checkPast compares every revision that can be read, and the histories.
-func (m *sim) checkPast() {
+// checkAllRevisions compares every revision that can be read, and the histories.
+func (m *sim) checkAllRevisions() {
 	m.t.Helper()
 	m.s.RLock()
 	defer m.s.RUnlock()
@@ -231,7 +231,7 @@ func (m *sim) checkRows() {
 	m.t.Helper()
 	s, want := m.s, map[string]bool{}
 	row := func(kind byte, rev Revision) { want[string(appendRowKey(nil, kind, rev))] = true }
-	may := map[string]bool{} // rows that may be there: that of an absence is freed before its past, and a start frees the value of a dropped key early
+	may := map[string]bool{} // rows that may exist: the row of an absence is freed before its old version, and startup frees the value of a dropped key early
 	value := func(due bool, rev Revision) {
 		if may[string(appendRowKey(nil, 'v', rev))] = true; !due {
 			row('v', rev)
@@ -250,27 +250,27 @@ func (m *sim) checkRows() {
 		if k := s.collection(uint32(ref)); k.flags&collUsed != 0 {
 			s.forest.Ascend(k.root, 0, func(e *Element) bool { row('r', Revision{e.Main, e.Sub}); return true })
 			if Type(k.typ) == Stream {
-				s.forest.Ascend(k.scores, 0, func(e *Element) bool { row('r', Revision{e.Main, e.Sub}); return true })
+				s.forest.Ascend(k.secondary, 0, func(e *Element) bool { row('r', Revision{e.Main, e.Sub}); return true })
 			}
-			if k.flags&collBase != 0 {
+			if k.flags&collBaseIsDeletion != 0 {
 				row('r', k.base())
 			}
 		}
 	}
-	for i := range s.pasts.len {
-		p := s.past(s.pasts.at(i))
-		if p.flags&pastElement != 0 && p.flags&pastEnds != 0 {
+	for i := range s.oldVersions.len {
+		p := s.oldVersion(s.oldVersions.at(i))
+		if p.flags&oldIsElement != 0 && p.flags&oldRemoved != 0 {
 			row('r', Revision{p.toMain, p.toSub})
 		}
-		if p.flags&(pastElement|pastAbsent) == pastElement|pastAbsent {
+		if p.flags&(oldIsElement|oldAbsent) == oldIsElement|oldAbsent {
 			continue
 		}
-		if p.flags&pastAbsent != 0 {
+		if p.flags&oldAbsent != 0 {
 			may[string(appendRowKey(nil, 'r', p.from()))] = true
 			continue
 		}
 		row('r', p.from())
-		if p.flags&(pastOwnsRow|pastHolds) == pastOwnsRow {
+		if p.flags&(oldOwnsRow|oldIsCollection) == oldOwnsRow {
 			value(p.toMain <= s.compacted, p.row())
 		}
 	}

@@ -8,8 +8,7 @@ import (
 	"strconv"
 )
 
-// Revision is the place of one change in the history of the whole store, as in etcd. Main counts the requests that changed something, and Sub
-// the changes within one request. Main starts at 1; the zero Revision means "never".
+// Revision is the position of one change in the history of the whole store, as in etcd. Main counts the requests that changed something, and Sub the changes within one request. Main starts at 1; the zero Revision means "never".
 type Revision struct {
 	Main uint64
 	Sub  uint32
@@ -26,7 +25,7 @@ func (r Revision) Compare(o Revision) int {
 // IsZero reports whether the revision names no change.
 func (r Revision) IsZero() bool { return r == Revision{} }
 
-// String returns main-sub, which is also the id of the change in the change stream.
+// String returns main-sub, which is also the id of the change in the change feed.
 func (r Revision) String() string {
 	return strconv.FormatUint(r.Main, 10) + "-" + strconv.FormatUint(uint64(r.Sub), 10)
 }
@@ -51,7 +50,7 @@ const (
 type Attr struct {
 	Type     Type
 	Hint     uint8  // keyspace's own note about the value (its OBJECT ENCODING), which mvcc only stores
-	Deadline int64  // when a private lease ends, in milliseconds of log time; 0 is never
+	Deadline int64  // when the key expires, in milliseconds of log time; 0 means never
 	Lease    uint64 // the shared lease the key is attached to; 0 is none. Deadline is then 0
 }
 
@@ -63,7 +62,7 @@ type Ref uint32
 // while the lock (or the Tx) is held.
 type Item struct {
 	Attr
-	Ref     Ref // 0 for an item of the past
+	Ref     Ref // 0 for a historical item
 	Key     []byte
 	Create  Revision // first version of this generation
 	Mod     Revision // this version
@@ -100,10 +99,10 @@ type Change struct {
 	Existed  bool   // the key was live before; Old is then its attributes
 	Old, New Attr
 
-	// For changes of an element: its place, as in Element. Name aliases the transaction and is valid until the next one.
+	// For changes of an element: its position, as in Element. Name aliases the transaction and is valid until the next one.
 	Major uint64
 	Name  []byte
-	Side  bool // it is on the side of a stream: see side.go
+	Meta  bool // the element is stream metadata: see stream_meta.go
 }
 
 // Errors of reads at a revision.
@@ -112,6 +111,6 @@ var (
 	ErrCompacted = errors.New("mvcc: required revision has been compacted")
 	// ErrFuture means that the revision has not happened yet.
 	ErrFuture = errors.New("mvcc: required revision is a future revision")
-	// ErrPastTooLarge means that a collection as of that revision takes more than Options.PastBytes.
-	ErrPastTooLarge = errors.New("mvcc: collection of the past takes too much memory")
+	// ErrRebuildTooLarge means that the collection as of that revision needs more than Options.RebuildBytesMax.
+	ErrRebuildTooLarge = errors.New("mvcc: collection of the past takes too much memory")
 )

@@ -2,13 +2,11 @@ package mvcc
 
 import "slices"
 
-// names gathers the handles of a new store's keys by the top bits of their hashes, so that each table can be built at once from sorted
-// entries. Looking for each key in its table and inserting it would take two cache misses, and twice as long as everything else that a new
-// key needs.
+// names groups the handles of a new store's keys by the top bits of their hashes, so that each table can be built at once from sorted entries. Looking up each key in its table and inserting it would take two cache misses, and twice as long as everything else that a new key needs.
 type names struct {
-	spaces map[Keyspace]*spaceNames
-	last   *spaceNames
-	twice  bool // some key was added twice
+	spaces       map[Keyspace]*spaceNames
+	last         *spaceNames
+	hasDuplicate bool // some key was added twice
 }
 
 // spaceNames has the entries of a keyspace's table, in blocks.
@@ -17,7 +15,7 @@ type spaceNames struct {
 	roots [1 << rootBits][][]uint64
 }
 
-// Entries in one block of names: they are few at first, as there may be many databases with few keys.
+// Number of entries per block. The first block is small, since there may be many databases with few keys.
 const (
 	namesFirst = 16
 	namesMax   = 4096
@@ -43,18 +41,18 @@ func (n *names) add(sp *space, hash uint64, ref uint32) {
 	(*blocks)[last] = append((*blocks)[last], entry(uint32(hash), ref))
 }
 
-// meetNew is meet for a key that seems to be new. buildTables finds out if it was not.
-func (x *index) meetNew(r *record) (sp *space, ref uint32, c *cell, made bool) {
-	sp = x.use(r.keyspace)
+// newCellFor is ensureCell for a key that is assumed to be new. buildTables detects if it was not.
+func (x *index) newCellFor(r *record) (sp *space, ref uint32, c *cell, made bool) {
+	sp = x.ensureSpace(r.keyspace)
 	ref, c = x.newCell(r.keyspace, r.key)
-	x.fresh.add(sp, x.hash.name(r.key), ref)
+	x.filling.add(sp, x.hash.name(r.key), ref)
 	return sp, ref, c, true
 }
 
 // buildTables fills the tables of all keyspaces.
 func (x *index) buildTables() {
 	var all []uint64
-	for _, n := range x.fresh.spaces {
+	for _, n := range x.filling.spaces {
 		for root, blocks := range n.roots {
 			all = all[:0]
 			for _, b := range blocks {
@@ -62,14 +60,14 @@ func (x *index) buildTables() {
 			}
 			n.roots[root] = nil
 			slices.Sort(all)
-			x.fresh.twice = x.fresh.twice || x.anyTwice(all)
+			x.filling.hasDuplicate = x.filling.hasDuplicate || x.hasDuplicateKey(all)
 			n.sp.table.build(root, all)
 		}
 	}
 }
 
-// anyTwice reports whether two handles of a sorted list have the same key.
-func (x *index) anyTwice(list []uint64) bool {
+// hasDuplicateKey reports whether two handles of a sorted list have the same key.
+func (x *index) hasDuplicateKey(list []uint64) bool {
 	for i := 1; i < len(list); i++ {
 		for j := i - 1; j >= 0 && list[j]>>32 == list[i]>>32; j-- {
 			if string(x.key(x.cell(uint32(list[i])))) == string(x.key(x.cell(uint32(list[j])))) {
@@ -80,7 +78,7 @@ func (x *index) anyTwice(list []uint64) bool {
 	return false
 }
 
-// build makes one directory of an empty table from its sorted entries. Segments have room for more.
+// build makes one directory of an empty table from its sorted entries. Segments get spare capacity.
 func (t *table) build(root int, list []uint64) {
 	if len(list) == 0 {
 		return

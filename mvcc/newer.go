@@ -2,12 +2,11 @@ package mvcc
 
 import "fmt"
 
-// Operators repair damaged data and leave newer data alone, so errors tell the two apart. Pebble's checksums find bytes that have changed. A number
-// of a format or a kind that passes them, and is above the known ones, comes from a newer program.
+// Operators repair damaged data but must leave newer data alone, so errors distinguish the two. Pebble's checksums detect corrupted bytes. A format or kind number that passes them, and is above the known ones, comes from a newer program.
 
 // unknownRecord returns the error for a record whose format or kind this program does not know.
 func unknownRecord(b []byte) error {
-	if len(b) >= 3 && (b[0] > recordFormat || b[0] == recordFormat && b[1] > kindNoSide) {
+	if len(b) >= 3 && (b[0] > recordFormat || b[0] == recordFormat && b[1] > kindStreamMetaRemoved) {
 		return fmt.Errorf("mvcc: record of format %d and kind %d: %w", b[0], b[1], ErrNewerFormat)
 	}
 	return errRecord

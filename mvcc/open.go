@@ -12,28 +12,23 @@ import (
 )
 
 const (
-	// diskFormat is the version of everything in a store's directory. A directory of format 1 has no chunks yet, and becomes one of format
-	// 2 when it is opened. The first stream with a side (side.go) raises the format to sideFormat, and the first cut (cut.go) to cutFormat.
-	// It does not rise earlier: a snapshot has the format of its store, and members of an older version must be able to read it until then.
-	// A format above cutFormat is refused.
-	diskFormat = 2
-	sideFormat = 3
-	cutFormat  = 4
+	// diskFormat is the version of everything in a store's directory. A directory of format 1 has no chunks, and is upgraded to format 2 when it is opened. The first stream with metadata (stream_meta.go) raises the format to streamMetaFormat, and the first trim (trim.go) to trimFormat. The format is not raised earlier, because a snapshot has the format of its store, and members of an older version must be able to read it until then. A format above trimFormat is refused.
+	diskFormat       = 2
+	streamMetaFormat = 3
+	trimFormat       = 4
 
 	// engineFormat is the version of Pebble's own files.
 	engineFormat = pebble.FormatTableFormatV6
 
-	// Two memtables stay in memory once writes have filled them: the open one, and one that Pebble keeps to use it again. Larger ones would
-	// save nothing, since records share rows. They would cost time, as the system has to clear memory that is new to the process.
+	// Two memtables stay in memory once writes have filled them: the active one, and one that Pebble keeps for reuse. Larger ones would save nothing, since records share rows. They would cost time, since the system has to zero memory that is new to the process.
 	memTableBytesDefault = 8 << 20
 	memTablesMax         = 8        // number that may wait to be flushed; beyond it writes wait
 	cacheBytesDefault    = 32 << 20 // Pebble subtracts memtables from it: two leave half
 
-	// levelZeroDeep is how many flushes may overlap in level 0 before Pebble compacts it. All of them have the rows of facts, and little else
-	// that overlaps (see tableSpans). A read by revision may look at each of them.
-	levelZeroDeep = 16
+	// levelZeroDepthMax is how many flushes may overlap in level 0 before Pebble compacts it. All of them contain the metadata rows, and little else that overlaps (see tableSpans). A read by revision may have to check each of them.
+	levelZeroDepthMax = 16
 
-	flushTriesMax = 100 // of the first flush of a new store
+	flushAttemptsMax = 100 // for the first flush of a new store
 )
 
 // Errors of opening a directory.
@@ -47,26 +42,26 @@ var (
 // Open opens or makes the store in o.Dir and rebuilds its index. A crash loses what was committed but not flushed: Applied says from where the
 // log must be applied again.
 func Open(o Options) (*Store, error) {
-	faults, tell := make(chan error, 1), o.Trouble
-	o.Trouble = func(err error) {
+	errs, onError := make(chan error, 1), o.OnError
+	o.OnError = func(err error) {
 		select {
-		case faults <- err:
-		default: // flushFirst is not running, or has not read the last fault yet
+		case errs <- err:
+		default: // flushFirst is not running, or has not read the previous error yet
 		}
-		if tell != nil {
-			tell(err)
+		if onError != nil {
+			onError(err)
 		}
 	}
 	db, err := openEngine(o)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
 	}
-	o.chunkRecords, o.chunkLeast = cmp.Or(o.chunkRecords, chunkRecords), cmp.Or(o.chunkLeast, chunkLeastDefault)
-	o.chunkMin, o.lingerMin = cmp.Or(o.chunkMin, chunkMinDefault), cmp.Or(o.lingerMin, lingerMinDefault)
-	o.rowsAtOnce = cmp.Or(o.rowsAtOnce, rowsAtOnce)
+	o.chunkRecords, o.chunkRecordsMin = cmp.Or(o.chunkRecords, chunkRecords), cmp.Or(o.chunkRecordsMin, chunkRecordsMinDefault)
+	o.smallChunksMax, o.deadRecordsMin = cmp.Or(o.smallChunksMax, smallChunksMaxDefault), cmp.Or(o.deadRecordsMin, deadRecordsMinDefault)
+	o.pebbleBatchBytesMax = cmp.Or(o.pebbleBatchBytesMax, pebbleBatchBytesMax)
 	s := &Store{db: db, o: o, meta: map[string][]byte{}}
 	s.batch.s, s.batch.tx.s, s.batch.tx.b = s, s, &s.batch
-	if err := s.rebuild(faults); err != nil {
+	if err := s.rebuild(errs); err != nil {
 		if s.index != nil {
 			s.release()
 		}
@@ -86,7 +81,7 @@ func openEngine(o Options) (*pebble.DB, error) {
 		o.MemTableBytes = memTableBytesDefault
 	}
 	if o.Logger == nil {
-		o.Logger = quiet{}
+		o.Logger = discardLogger{}
 	}
 	cache := pebble.NewCache(o.CacheBytes)
 	defer cache.Unref()
@@ -95,7 +90,7 @@ func openEngine(o Options) (*pebble.DB, error) {
 		DisableWAL:                  true, // the Raft log is the WAL
 		FormatMajorVersion:          engineFormat,
 		MemTableStopWritesThreshold: memTablesMax,
-		L0CompactionThreshold:       2 * levelZeroDeep, // depth counts double
+		L0CompactionThreshold:       2 * levelZeroDepthMax, // depth counts double
 		L0StopWritesThreshold:       100,
 		EventListener:               listener(o),
 		MaxOpenFiles:                o.OpenFiles,
@@ -109,9 +104,7 @@ func openEngine(o Options) (*pebble.DB, error) {
 	return db, err
 }
 
-// tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all above those of the flush before it, but
-// each flush writes the facts again. Tables with both would overlap everything that was ever flushed, and Pebble would merge level 0 with the
-// levels below it again and again, for no gain. (Pebble's hook is for policies by range; ours is the same everywhere.)
+// tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all above those of the previous flush, but each flush rewrites the metadata rows. Tables with both would overlap everything that was ever flushed, and Pebble would merge level 0 with the lower levels again and again, for no gain. (Pebble's hook is meant for policies by range; ours is the same everywhere.)
 //
 //	c1..c9 and m, c10..c19 and m: overlap        c1..c9, m, c10..c19, m: only the small tables overlap
 func tableSpans(start []byte) (pebble.SpanPolicy, []byte, error) {
@@ -120,42 +113,42 @@ func tableSpans(start []byte) (pebble.SpanPolicy, []byte, error) {
 
 // listener passes Pebble's events to the functions in the options.
 func listener(o Options) *pebble.EventListener {
-	l := &pebble.EventListener{BackgroundError: o.Trouble, DataCorruption: func(pebble.DataCorruptionInfo) {}}
-	if o.Damaged != nil {
-		l.DataCorruption = func(info pebble.DataCorruptionInfo) { o.Damaged(info.Path, info.Details) }
+	l := &pebble.EventListener{BackgroundError: o.OnError, DataCorruption: func(pebble.DataCorruptionInfo) {}}
+	if o.OnCorruption != nil {
+		l.DataCorruption = func(info pebble.DataCorruptionInfo) { o.OnCorruption(info.Path, info.Details) }
 	}
 	l.FlushBegin = func(pebble.FlushInfo) {
-		if o.Ahead != nil {
-			o.Ahead()
+		if o.WaitForLog != nil {
+			o.WaitForLog()
 		}
-		if o.Heavy != nil {
-			o.Heavy(true)
+		if o.OnHeavyIO != nil {
+			o.OnHeavyIO(true)
 		}
 	}
-	if o.Heavy != nil {
-		l.FlushEnd = func(pebble.FlushInfo) { o.Heavy(false) }
-		l.CompactionBegin = func(pebble.CompactionInfo) { o.Heavy(true) }
-		l.CompactionEnd = func(pebble.CompactionInfo) { o.Heavy(false) }
+	if o.OnHeavyIO != nil {
+		l.FlushEnd = func(pebble.FlushInfo) { o.OnHeavyIO(false) }
+		l.CompactionBegin = func(pebble.CompactionInfo) { o.OnHeavyIO(true) }
+		l.CompactionEnd = func(pebble.CompactionInfo) { o.OnHeavyIO(false) }
 	}
 	return l
 }
 
-type quiet struct{}
+type discardLogger struct{}
 
-func (quiet) Infof(string, ...any)  {}
-func (quiet) Errorf(string, ...any) {}
-func (quiet) Fatalf(format string, args ...any) {
+func (discardLogger) Infof(string, ...any)  {}
+func (discardLogger) Errorf(string, ...any) {}
+func (discardLogger) Fatalf(format string, args ...any) {
 	panic(fmt.Sprintf("mvcc: pebble: "+format, args...))
 }
 
-// rebuild reads the facts, then the records.
-func (s *Store) rebuild(faults <-chan error) error {
+// rebuild reads the metadata rows, then the records.
+func (s *Store) rebuild(errs <-chan error) error {
 	st, fresh, err := s.loadMeta()
 	if err != nil {
 		return err
 	}
-	if _, used := s.meta[metaState]; fresh || s.o.Anew && !used {
-		if err := s.initialize(faults); err != nil {
+	if _, used := s.meta[metaState]; fresh || s.o.ReseedIfUnused && !used {
+		if err := s.initialize(errs); err != nil {
 			return err
 		}
 	}
@@ -168,7 +161,7 @@ func (s *Store) rebuild(faults <-chan error) error {
 // reindex builds the index from the records.
 func (s *Store) reindex(st *state) error {
 	s.index = newIndex(s.seed, &s.o)
-	s.compacted, s.made = st.compacted, st.made
+	s.compacted, s.flushSpaces = st.compacted, st.flushSpaces
 	s.current, s.chain = st.revision, st.chain
 	if err := s.replay(st.revision); err != nil {
 		return err
@@ -178,7 +171,7 @@ func (s *Store) reindex(st *state) error {
 	s.frontier.Store(s.chunks.frontier())
 	s.chunkBytes.Store(s.chunks.list.bytes())
 	s.published.Store(st.revision)
-	s.chained.Store(st.chain)
+	s.publishedChain.Store(st.chain)
 	s.applied.Store(st.applied)
 	return nil
 }
@@ -205,8 +198,8 @@ func (s *Store) loadMeta() (st state, fresh bool, err error) {
 	}
 	if v, n := binary.Uvarint(format); n <= 0 || v == 0 {
 		return st, false, ErrNotStore
-	} else if v > cutFormat {
-		return st, false, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", v, cutFormat, ErrNewerFormat)
+	} else if v > trimFormat {
+		return st, false, fmt.Errorf("mvcc: format %d, where %d is the newest known: %w", v, trimFormat, ErrNewerFormat)
 	} else {
 		s.format = byte(v)
 	}
@@ -231,7 +224,7 @@ func (s *Store) empty() (bool, error) {
 
 // initialize writes the rows that a store never changes, and makes them durable. A crash may lose the first batch, but the seed must not
 // change afterwards.
-func (s *Store) initialize(faults <-chan error) error {
+func (s *Store) initialize(errs <-chan error) error {
 	s.seed = s.o.Seed
 	b := s.db.NewBatch()
 	err := errors.Join(
@@ -241,28 +234,26 @@ func (s *Store) initialize(faults <-chan error) error {
 	if err != nil {
 		return err
 	}
-	return s.flushFirst(faults)
+	return s.flushFirst(errs)
 }
 
-// flushFirst is Flush for a new store. Pebble repeats a failing flush for ever, as a store in use needs. A new store can report instead that
-// there is no room for it.
-func (s *Store) flushFirst(faults <-chan error) error {
+// flushFirst is Flush for a new store. Pebble retries a failing flush forever, which a store in use needs. A new store can report that the disk is full instead.
+func (s *Store) flushFirst(errs <-chan error) error {
 	done, err := s.db.AsyncFlush()
 	if err != nil {
 		return err
 	}
-	for range flushTriesMax {
+	for range flushAttemptsMax {
 		select {
 		case <-done:
 			return nil
-		case err = <-faults:
+		case err = <-errs:
 		}
 	}
 	return fmt.Errorf("flush: %w", err)
 }
 
-// raiseFormat gives a directory of an older format the present one. It does not flush: rows in the new format are written later, and become
-// durable no sooner than the new format number.
+// raiseFormat upgrades a directory of an older format to the current one. It does not flush: rows in the new format are written later, so they cannot become durable before the new format number.
 func (s *Store) raiseFormat() error {
 	row := binary.AppendUvarint(nil, diskFormat)
 	if string(s.meta[metaFormat]) == string(row) || s.meta[metaFormat] == nil || s.format > diskFormat {
@@ -272,10 +263,9 @@ func (s *Store) raiseFormat() error {
 	return s.db.Set([]byte("m"+metaFormat), row, pebble.NoSync)
 }
 
-// dropUnfinished deletes the rows of a batch that was not finished. They will be written again, and some day deleted by a SingleDelete, which
-// removes one row only. So between two rows of the same name there has to be this deletion.
+// dropUnfinished deletes the rows of an unfinished batch. They will be written again, and eventually deleted by a SingleDelete, which removes only one write. So two writes of the same key must be separated by this deletion.
 func (s *Store) dropUnfinished(last uint64) error {
-	if ahead := s.meta[metaAhead]; len(ahead) != 8 || binary.BigEndian.Uint64(ahead) != last {
+	if ahead := s.meta[metaOverflow]; len(ahead) != 8 || binary.BigEndian.Uint64(ahead) != last {
 		return nil
 	}
 	b := s.db.NewBatch()
@@ -287,7 +277,7 @@ func (s *Store) dropUnfinished(last uint64) error {
 	return errors.Join(b.Commit(pebble.NoSync), b.Close())
 }
 
-// run runs jobs, side by side if Options.Run does so.
+// run runs jobs, concurrently if Options.Run does so.
 func (s *Store) run(n int, job func(i int)) {
 	if s.o.Run != nil {
 		s.o.Run(n, job)

@@ -129,7 +129,7 @@ func (s *Store) contentForBench() uint64 {
 }
 
 func compactAll(b *testing.B, s *Store) {
-	for first := true; first || s.pasts.len > 0; first = false {
+	for first := true; first || s.oldVersions.len > 0; first = false {
 		batch := s.Begin()
 		s.Lock()
 		tx := batch.Tx()

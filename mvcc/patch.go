@@ -25,26 +25,24 @@ import (
 const (
 	// patchCost is what a patch counts for in addition to its bytes: a row, and the time to read it.
 	patchCost = 256
-	// One part in patchShare of the value may be in patches: 16,000 small ones for a value of 8 MB.
-	patchShare = 2
+	// Patches may amount to 1/patchRatio of the value: 16,000 small ones for a value of 8 MB.
+	patchRatio = 2
 )
 
 // patchUndo has the bytes that an in-place change overwrote.
 type patchUndo struct {
 	at      int
 	old     []byte
-	length  int // of the value
+	length  int // length of the value before the change
 	patches uint32
 }
 
-// Patch puts the value that a live key has, with part written at offset. If part begins behind the end of the value, zeros fill the gap. whole
-// is the present value, as Load returned it. Patch copies part, which must not alias the value.
+// Patch writes part at offset into the value of a live key. If part begins after the end of the value, zeros fill the gap. whole is the current value, as Load returned it. Patch copies part, which must not alias the value.
 func (tx *Tx) Patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
 	tx.patch(ks, key, a, whole, offset, part, false)
 }
 
-// PatchLong is Patch, but a long value may have patches of its own length more. So it is not written again because it was built of patches,
-// as a draft is.
+// PatchLong is Patch, but allows a long value additional patches up to its own length. So a value that was built from patches, as a staged string is, is not rewritten for that reason.
 func (tx *Tx) PatchLong(ks Keyspace, key []byte, a Attr, whole []byte, offset int, part []byte) {
 	tx.patch(ks, key, a, whole, offset, part, true)
 }
@@ -56,21 +54,21 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 		panic(fmt.Sprintf("mvcc: patch of key %q of keyspace %d, which has no value of %d bytes", key, ks, len(whole)))
 	}
 	length := max(len(whole), offset+len(part))
-	if s.fork != nil && c.cold() {
-		s.fork.ownString(c, whole)
+	if s.scratch != nil && c.cold() {
+		s.scratch.ownString(c, whole)
 	}
-	most := length / patchShare
-	if long && length > forkStringMax {
-		most += length
+	limit := length / patchRatio
+	if long && length > scratchStringMax {
+		limit += length
 	}
 	cost := 2 * len(part)
 	if length > len(whole) {
-		cost += min(len(whole), growRoom*len(part)) // the average cost of copying it to a larger slot
+		cost += min(len(whole), growthDivisor*len(part)) // the average cost of copying it to a larger slot
 	}
-	tx.takes(1, len(key)+cost)
+	tx.charge(1, len(key)+cost)
 	patches := int(s.patches(c)) + len(part) + patchCost
 	isFresh := c.large() && s.valueRow(c).Main == rev.Main
-	if !c.large() || patches > most {
+	if !c.large() || patches > limit {
 		value := make([]byte, length)
 		copy(value, whole)
 		copy(value[offset:], part)
@@ -78,21 +76,21 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 		return
 	}
 	if isFresh && s.patches(c) == 0 {
-		tx.keepRow(s.valueRow(c), whole)
+		tx.saveRowValue(s.valueRow(c), whole)
 	}
-	var cold Item // the present version, if it is on disk only
+	var cold Item // the current version, if it is on disk only
 	if c.cold() {
 		s.fill(&cold, ref, c)
 	}
 	old := c.attr()
-	u := tx.note(undoVersion, ref)
+	u := tx.addUndo(undoVersion, ref)
 	u.old = *c
-	s.end(ref, c, rev, false)
-	s.rise(tx.space(ks), c, rev, a)
-	if largePrefix+length > s.values.Room(slab.Ref(c.value)) {
-		s.values.Grow(slab.Ref(c.value), largePrefix+length+LongString/growRoom)
+	s.retireVersion(ref, c, rev, false)
+	s.nextVersion(tx.space(ks), c, rev, a)
+	if largePrefix+length > s.values.Capacity(slab.Ref(c.value)) {
+		s.values.Grow(slab.Ref(c.value), largePrefix+length+LongString/growthDivisor)
 	}
-	if c.cold() || largePrefix+length > s.values.Room(slab.Ref(c.value)) {
+	if c.cold() || largePrefix+length > s.values.Capacity(slab.Ref(c.value)) {
 		u.freeOld, u.freeNew = true, true
 		if slot := s.lengthen(c, len(whole), length); cold.MayHaveGaps() {
 			s.loadInto(slot, &cold)
@@ -100,8 +98,8 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 			copySparse(slot, whole)
 		}
 	} else {
-		s.heldValues.save(slab.Ref(c.value), min(offset, len(whole)), offset+len(part))
-		tx.notePatch(ref, c, offset, min(len(part), max(0, len(whole)-offset)))
+		s.pinnedValues.save(slab.Ref(c.value), min(offset, len(whole)), offset+len(part))
+		tx.savePatchUndo(ref, c, offset, min(len(part), max(0, len(whole)-offset)))
 	}
 	c.valueLen = uint32(length)
 	s.setPatches(c, uint32(patches))
@@ -110,33 +108,32 @@ func (tx *Tx) patch(ks Keyspace, key []byte, a Attr, whole []byte, offset int, p
 		clear(value[len(whole):offset])
 	}
 	copy(value[offset:], part)
-	tx.changedKey(ChangePut, ks, ref, c, old, a)
+	tx.addKeyChange(ChangePut, ks, ref, c, old, a)
 	tx.writePut(c, rev)
 	tx.writePatch(s.valueRow(c), rev, offset, part)
 }
 
-// keepRow copies a value whose v row is in this transaction before the value is changed, since Commit writes such rows from memory.
-func (tx *Tx) keepRow(rev Revision, value []byte) {
+// saveRowValue copies a value whose v row is in this transaction before the value is changed, since Commit writes such rows from memory.
+func (tx *Tx) saveRowValue(rev Revision, value []byte) {
 	for i := len(tx.rows) - 1; ; i-- {
 		if r := &tx.rows[i]; r.kind == 'v' && r.rev == rev {
-			tx.keptRows = append(tx.keptRows, bytes.Clone(value))
-			r.id = uint64(len(tx.keptRows))
+			tx.savedRows = append(tx.savedRows, bytes.Clone(value))
+			r.id = uint64(len(tx.savedRows))
 			return
 		}
 	}
 }
 
-// growRoom is the share of a growing value that its slot has as spare room. Without it, the value would move each time that APPENDs have
-// filled a page.
-const growRoom = 8
+// The slot of a growing value has 1/growthDivisor of its length as spare capacity. Without it, the value would move each time APPENDs have filled a page.
+const growthDivisor = 8
 
 // lengthen gives the cell a slot for a value that grows to that length. The caller fills it, and frees the old slot.
 func (h *heap) lengthen(c *cell, had, length int) []byte {
-	row, room := h.valueRow(c), length
+	row, capacity := h.valueRow(c), length
 	if length > had {
-		room += length / growRoom
+		capacity += length / growthDivisor
 	}
-	slot := h.allocValue(room)
+	slot := h.allocValue(capacity)
 	b := h.values.Bytes(slot, largePrefix+length)
 	putRevision(b, row)
 	c.value = uint64(slot)
@@ -144,20 +141,20 @@ func (h *heap) lengthen(c *cell, had, length int) []byte {
 	return b[largePrefix:]
 }
 
-// gapsLeast is the length from which the gaps of a value matter.
-const gapsLeast = 16 << 20
+// gapBytesMin is the minimum length at which the gaps of a value matter.
+const gapBytesMin = 16 << 20
 
 // MayHaveGaps reports whether the value is long, and may take far less memory than its length when it is loaded.
-func (it *Item) MayHaveGaps() bool { return it.patches != 0 && it.Len >= gapsLeast }
+func (it *Item) MayHaveGaps() bool { return it.patches != 0 && it.Len >= gapBytesMin }
 
-// tellGaps calls Options.Gaps if that many bytes matter.
-func (s *Store) tellGaps(value []byte, bytes int) {
-	if bytes >= gapsLeast && s.o.Gaps != nil {
-		s.o.Gaps(value, bytes)
+// notifyGaps calls Options.OnSparseCopy if the gaps are large enough to matter.
+func (s *Store) notifyGaps(value []byte, bytes int) {
+	if bytes >= gapBytesMin && s.o.OnSparseCopy != nil {
+		s.o.OnSparseCopy(value, bytes)
 	}
 }
 
-// loadInto reads a value into a slot of zeros. That is quicker than to search a loaded value for the few pages that have ones.
+// loadInto reads a value into a zeroed slot. That is faster than searching a loaded value for the few pages that are not zero.
 func (s *Store) loadInto(slot []byte, it *Item) {
 	row, err := readRow(s.db, 'v', it.row)
 	if err == nil {
@@ -169,8 +166,7 @@ func (s *Store) loadInto(slot []byte, it *Item) {
 	}
 }
 
-// copySparse copies a value into its slot. Pages of zeros are skipped where the slot has zeros already: memory takes no room until it is
-// written to, and a bitmap of 512 MB may have one page with ones.
+// copySparse copies a value into its slot. Pages of zeros are skipped if the slot is already zeroed: a page uses no memory until it is written, and a bitmap of 512 MB may have a single page with ones.
 func copySparse(slot, value []byte) {
 	if !slab.Zeroed(len(slot)) {
 		copy(slot, value)
@@ -189,25 +185,25 @@ const sparsePage = 4096
 
 var zeros [sparsePage]byte
 
-// notePatch saves n bytes of a cell's value before they are overwritten.
-func (tx *Tx) notePatch(ref uint32, c *cell, at, n int) {
+// savePatchUndo saves n bytes of a cell's value before they are overwritten.
+func (tx *Tx) savePatchUndo(ref uint32, c *cell, at, n int) {
 	var old []byte
 	if n > 0 {
-		old = tx.keep(tx.s.value(c)[at : at+n])
+		old = tx.copyBytes(tx.s.value(c)[at : at+n])
 	}
-	tx.note(undoPatch, ref).element = len(tx.patched)
-	tx.patched = append(roomFor(tx.patched, 1), patchUndo{at, old, int(c.valueLen), tx.s.patches(c)})
+	tx.addUndo(undoPatch, ref).element = len(tx.patched)
+	tx.patched = append(ensureCapacity(tx.patched, 1), patchUndo{at, old, int(c.valueLen), tx.s.patches(c)})
 }
 
-func (tx *Tx) takeBackPatch(u *undo) {
+func (tx *Tx) rollBackPatch(u *undo) {
 	p := &tx.patched[u.element]
 	c := tx.s.cell(u.ref)
 	value := tx.s.value(c)
-	tx.s.heldValues.save(slab.Ref(c.value), p.at, p.at+len(p.old))
+	tx.s.pinnedValues.save(slab.Ref(c.value), p.at, p.at+len(p.old))
 	copy(value[p.at:], p.old)
 	if len(value) > p.length {
-		tx.s.heldValues.save(slab.Ref(c.value), p.length, len(value))
-		clear(value[max(p.at, p.length):]) // the room behind a value in its slot stays zero
+		tx.s.pinnedValues.save(slab.Ref(c.value), p.length, len(value))
+		clear(value[max(p.at, p.length):]) // the spare capacity after a value in its slot stays zero
 	}
 	tx.s.setPatches(c, p.patches)
 	tx.patched = tx.patched[:u.element]
@@ -235,8 +231,8 @@ func appendPatchKey(dst []byte, row, rev Revision) []byte {
 
 func (tx *Tx) writePatch(of, rev Revision, offset int, part []byte) {
 	from := len(tx.buf)
-	tx.buf = append(binary.AppendUvarint(roomFor(tx.buf, binary.MaxVarintLen64+len(part)), uint64(offset)), part...)
-	tx.rows = append(roomFor(tx.rows, 1), row{kind: 'p', rev: rev, of: of, from: from, to: len(tx.buf)})
+	tx.buf = append(binary.AppendUvarint(ensureCapacity(tx.buf, binary.MaxVarintLen64+len(part)), uint64(offset)), part...)
+	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: 'p', rev: rev, of: of, from: from, to: len(tx.buf)})
 }
 
 // removePatches deletes the patches of a row.
@@ -258,7 +254,7 @@ func (s *Store) patch(value []byte, it *Item) (_ []byte, err error) {
 	if it.Len > len(value) {
 		longer := slab.Zeros(it.Len)
 		copy(longer, value)
-		s.tellGaps(longer, it.Len-len(value)-int(it.patches)*(sparsePage/patchCost)) // the shortest patch touches a page
+		s.notifyGaps(longer, it.Len-len(value)-int(it.patches)*(sparsePage/patchCost)) // the shortest patch touches a page
 		value = longer
 	}
 	found := uint32(0)

@@ -11,14 +11,14 @@ const PrefetchMax = 32
 
 // Prefetcher is the scratch space of Prefetch. Each goroutine needs its own.
 type Prefetcher struct {
-	hashes [PrefetchMax]uint64
-	lists  [PrefetchMax][]uint64
-	depths [PrefetchMax]uint8
-	refs   [PrefetchMax]uint32
-	cells  [PrefetchMax]*cell
-	colls  [PrefetchMax]*collection
-	pasts  [2 * PrefetchMax]*past // of the cells, and behind them of the elements of collections
-	sink   uint64                 // collects what was read, so that the compiler does not remove the reads
+	hashes      [PrefetchMax]uint64
+	lists       [PrefetchMax][]uint64
+	depths      [PrefetchMax]uint8
+	refs        [PrefetchMax]uint32
+	cells       [PrefetchMax]*cell
+	colls       [PrefetchMax]*collection
+	oldVersions [2 * PrefetchMax]*oldVersion // those of the cells, followed by those of the collections' elements
+	sink        uint64                       // collects what was read, so that the compiler does not remove the reads
 }
 
 // Prefetch brings the memory that Lookup of the keys will read into the processor's caches. It ignores keys after the first PrefetchMax. It is
@@ -48,41 +48,39 @@ func (v View) Prefetch(p *Prefetcher, ks Keyspace, keys [][]byte) {
 	p.collections(v.s, len(keys))
 }
 
-// PrefetchWrites is Prefetch for commands that will write the keys. A superseded version, of a key or an element, is linked to the past before it
-// and to the target of that one's jump, which are two more waits. The store keeps the cells that were found, which saves these commands the search.
-// Only the applier may call it.
+// PrefetchWrites is Prefetch for commands that will write the keys. A superseded version of a key or element is linked to the previous old version and to the target of that one's jump, which costs two more cache misses. The store remembers the cells that were found, which saves these commands the lookup. Only the applier may call it.
 func (v View) PrefetchWrites(p *Prefetcher, ks Keyspace, keys [][]byte) {
 	clear(p.cells[:])
 	clear(p.colls[:])
-	clear(p.pasts[:])
+	clear(p.oldVersions[:])
 	clear(p.refs[:])
 	v.Prefetch(p, ks, keys)
 	v.s.expected = v.s.prefetched[:copy(v.s.prefetched[:], p.refs[:min(len(keys), PrefetchMax)])]
 	for i, c := range p.cells {
-		if c != nil && c.past != 0 {
-			p.pasts[i] = v.s.past(c.past)
+		if c != nil && c.history != 0 {
+			p.oldVersions[i] = v.s.oldVersion(c.history)
 		}
 	}
 	for i, k := range p.colls {
-		if k != nil && k.past != 0 {
-			p.pasts[PrefetchMax+i] = v.s.past(k.past)
+		if k != nil && k.history != 0 {
+			p.oldVersions[PrefetchMax+i] = v.s.oldVersion(k.history)
 		}
 	}
-	p.readPasts() // apart from the next loop, whose branches would make each read wait for the one before
-	for i, next := range p.pasts {
+	p.readOldVersions() // separately from the next loop, whose branches would serialize the reads
+	for i, next := range p.oldVersions {
 		if next == nil {
 			continue
 		}
-		if p.pasts[i] = nil; next.jump != 0 && next.jumpTo > v.s.compacted {
-			p.pasts[i] = v.s.past(next.jump)
+		if p.oldVersions[i] = nil; next.jump != 0 && next.jumpTo > v.s.compacted {
+			p.oldVersions[i] = v.s.oldVersion(next.jump)
 		}
 	}
-	p.readPasts()
+	p.readOldVersions()
 }
 
-// readPasts reads both ends of each past, which may lie in two lines of the cache.
-func (p *Prefetcher) readPasts() {
-	for _, old := range &p.pasts {
+// readOldVersions reads both ends of each old version, which may span two cache lines.
+func (p *Prefetcher) readOldVersions() {
+	for _, old := range &p.oldVersions {
 		if old != nil {
 			p.sink += old.toMain + uint64(old.rank)
 		}
@@ -143,18 +141,18 @@ func (p *Prefetcher) find(s *Store, n int) {
 	}
 }
 
-// prefetchOwners brings the cells of the oldest pasts into the processor's caches, since freePast reads them. It returns for how many pasts.
+// prefetchOwners brings the cells of the oldest superseded versions into the CPU's caches, since freeOldVersion reads them. It returns the number of versions covered.
 func (x *index) prefetchOwners() int {
 	var cells [PrefetchMax]*cell
-	n, sink := min(x.pasts.len, len(cells)), uint32(0)
+	n, sink := min(x.oldVersions.len, len(cells)), uint32(0)
 	for i := range n {
-		if p := x.past(x.pasts.at(i)); p.flags&pastElement == 0 {
+		if p := x.oldVersion(x.oldVersions.at(i)); p.flags&oldIsElement == 0 {
 			cells[i] = x.cell(p.owner)
 		}
 	}
 	for _, c := range cells[:n] {
 		if c != nil {
-			sink += c.past
+			sink += c.history
 		}
 	}
 	runtime.KeepAlive(sink)

@@ -10,17 +10,17 @@ import (
 // TestPrefetchChangesNoResult: the cells that PrefetchWrites keeps may be of other keys than those that follow, of another keyspace, or freed by a
 // rollback. A map says what look-ups must find.
 func TestPrefetchChangesNoResult(t *testing.T) {
-	type place struct {
+	type pos struct {
 		ks  Keyspace
 		key string
 	}
 	for seed := range uint64(200) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newStore(t)
-		some := func() place { return place{Keyspace(1 + r.IntN(2)), fmt.Sprint("key", r.IntN(4))} }
+		some := func() pos { return pos{Keyspace(1 + r.IntN(2)), fmt.Sprint("key", r.IntN(4))} }
 		apply(t, s, func(tx *Tx) {
 			var mark Mark
 			var ahead Prefetcher
-			model, marked := map[place]bool{}, map[place]bool{}
+			model, marked := map[pos]bool{}, map[pos]bool{}
 			tx.MarkIn(&mark)
 			for step := range 60 {
 				switch p := some(); r.IntN(6) {

@@ -5,42 +5,41 @@ import (
 	"errors"
 )
 
-// The rows in Pebble. Their keys are
+// The rows in Pebble have these keys:
 //
-//	r main(8, big endian) sub(4)   a record, below
-//	c main sub                     records of that revision and those after it: see chunk.go
-//	v main sub                     the value of the record of that revision, when larger than inlineMax
-//	p main sub main sub            a change of the value in the v row of the first revision, made at the second: offset, bytes to the end
+//	r main(8, big endian) sub(4)   a record, see below
+//	c main sub                     records of that revision and later ones: see chunk.go
+//	v main sub                     the value of the record of that revision, if larger than inlineMax
+//	p main sub main sub            a patch of the v row of the first revision, made at the second: offset, then bytes
 //	l id(8)                        a shared lease, as the caller encodes it
-//	m name                         a fact about the whole store; names of ours begin with a zero byte
+//	m name                         metadata of the whole store; the store's own names begin with a zero byte
 //
-// and a record is
+// A record is
 //
 //	format, kind, flags            one byte each
-//	put        keyspace, key, type, hint, version, [create], [deadline or lease], value length, [value or its row, [cost of its patches]]
-//	tombstone  keyspace, key
-//	bind       database, keyspace, [keyspace dropped]
-//	element    type, collection, changes, [deadline], [major], name, value to the end
-//	no element type, collection, changes, [major], name
-//	side, no side  as element and no element, of what a stream has beside its entries
-//	cut        type, collection, changes, major, name, how many: the elements up to that place were removed, or from it on
+//	put              keyspace, key, type, hint, version, [create], [deadline or lease], value length,
+//	                 [value or its row, [cost of its patches]]
+//	tombstone        keyspace, key
+//	bind             database, keyspace, [keyspace dropped]
+//	element          type, collection, changes, [deadline], [major], name, value to the end
+//	element removed  type, collection, changes, [major], name
+//	stream metadata  like the previous two
+//	trim             type, collection, changes, major, name, count: the elements up to that position,
+//	                 or from it on, were removed
 //
-// Numbers are varints, and byte strings have their length in front. Revisions before this one are written as the distance of main, followed by
-// sub. A put of a type that has elements has the collection's id for its value: main and sub, or nothing if the id is this revision. Major, 8
-// bytes big endian, is written for types whose elements have a place of their own (List, Stream). Numbers of formats, kinds and flags are
-// never reused.
+// Numbers are varints, and byte strings are prefixed with their length. An earlier revision is written as the difference in main, followed by sub. A put of a type that has elements has the collection's id as its value: main and sub, or nothing if the id is this revision. Major, 8 bytes big endian, is written for types whose elements are ordered by position (List, Stream). The numbers of formats, kinds and flags are never reused.
 const (
 	recordFormat = 1
 
-	kindPut       = 1
-	kindTombstone = 2
-	kindBind      = 3
-	kindElement   = 4
-	kindNoElement = 5
-	// 6 was set aside for binding a key to a collection, which kindPut does: not to be used.
-	kindCut    = 7
-	kindSide   = 8
-	kindNoSide = 9
+	kindPut            = 1
+	kindTombstone      = 2
+	kindBind           = 3
+	kindElement        = 4
+	kindElementRemoved = 5
+	// 6 is retired and must not be reused. It was reserved for binding a key to a collection, which kindPut does.
+	kindTrim              = 7
+	kindStreamMeta        = 8
+	kindStreamMetaRemoved = 9
 
 	flagCreated  = 1 << 0 // put: the first version of its generation
 	flagDeadline = 1 << 1 // put, element: a deadline follows
@@ -50,7 +49,7 @@ const (
 	flagMoved    = 1 << 5 // tombstone: the value lives on under another key
 	flagDrop     = 1 << 6 // bind: a keyspace is dropped
 	flagPatched  = 1 << 7 // put: what is in that earlier row was changed since: see patch.go
-	flagLast     = 1 << 0 // cut: it removed the last elements, not the first
+	flagLast     = 1 << 0 // trim: it removed the last elements, not the first
 
 	rowKeyLen = 1 + 8 + 4
 )
@@ -74,8 +73,8 @@ type record struct {
 
 	collection Revision // the id, for elements and for keys that have them
 	changes    uint64
-	element    Element // of an element, but for a major that is a hash
-	removed    int     // elements that a cut removed
+	element    Element // for element records; Major is unset if it is a hash
+	removed    int     // number of elements that a trim removed
 }
 
 func appendRowKey(dst []byte, kind byte, rev Revision) []byte {
@@ -195,7 +194,7 @@ func (r *record) decode(rev Revision, b []byte) error {
 			r.dropped = Keyspace(d.number(1<<32 - 1))
 		}
 		d.bad = d.bad || r.flags&^flagDrop != 0
-	case kindElement, kindNoElement, kindSide, kindNoSide, kindCut:
+	case kindElement, kindElementRemoved, kindStreamMeta, kindStreamMetaRemoved, kindTrim:
 		r.decodeElement(&d, rev)
 	default:
 		return unknownRecord(b)
@@ -305,18 +304,18 @@ func (d *decoder) before(rev Revision) Revision {
 
 // state is the m row that every batch rewrites.
 type state struct {
-	applied   uint64
-	revision  uint64
-	compacted uint64
-	chain     uint64
-	made      uint32 // keyspaces made by flushes so far
+	applied     uint64
+	revision    uint64
+	compacted   uint64
+	chain       uint64
+	flushSpaces uint32 // keyspaces made by flushes so far
 }
 
 const stateFormat = 1
 
 func (s state) append(dst []byte) []byte {
 	dst = append(dst, stateFormat)
-	for _, v := range [...]uint64{s.applied, s.revision, s.compacted, uint64(s.made)} {
+	for _, v := range [...]uint64{s.applied, s.revision, s.compacted, uint64(s.flushSpaces)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	return binary.BigEndian.AppendUint64(dst, s.chain)
@@ -328,7 +327,7 @@ func (s *state) decode(b []byte) error {
 	}
 	d := decoder{b: b[1:]}
 	s.applied, s.revision, s.compacted = d.number(1<<64-1), d.number(1<<64-1), d.number(1<<64-1)
-	s.made = uint32(d.number(1<<32 - 1))
+	s.flushSpaces = uint32(d.number(1<<32 - 1))
 	if d.bad || len(d.b) != 8 || s.compacted > s.revision {
 		return errRecord
 	}

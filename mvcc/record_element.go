@@ -18,7 +18,7 @@ func appendCollection(dst []byte, id, mod Revision) []byte {
 	return appendBytes(dst, binary.AppendUvarint(b, uint64(id.Sub)))
 }
 
-// decodeCollection reads the id from the value of a key. The id is zero if the value is none.
+// decodeCollection reads the collection's id from the value of a key. The id is zero if the value is malformed.
 func (r *record) decodeCollection(rev Revision) {
 	if r.length == 0 {
 		r.collection = rev
@@ -33,10 +33,10 @@ func (r *record) decodeCollection(rev Revision) {
 }
 
 // appendElement appends the record of an element that is put at rev.
-func appendElement(dst []byte, k *collection, e *Element, side bool, rev Revision) []byte {
+func appendElement(dst []byte, k *collection, e *Element, meta bool, rev Revision) []byte {
 	kind, flags := byte(kindElement), byte(0)
-	if side {
-		kind = kindSide
+	if meta {
+		kind = kindStreamMeta
 	}
 	if e.Deadline != 0 {
 		flags = flagDeadline
@@ -45,36 +45,38 @@ func appendElement(dst []byte, k *collection, e *Element, side bool, rev Revisio
 	if flags != 0 {
 		dst = binary.AppendVarint(dst, e.Deadline)
 	}
-	return append(appendElementPlace(dst, k, e), e.Value...)
+	return append(appendElementPosition(dst, k, e), e.Value...)
 }
 
-// appendElementGone appends the record of an element that is removed at rev.
-func appendElementGone(dst []byte, k *collection, e *Element, side bool, rev Revision) []byte {
-	kind := byte(kindNoElement)
-	if side {
-		kind = kindNoSide
+// appendElementRemoval appends the record of an element that is removed at rev.
+func appendElementRemoval(dst []byte, k *collection, e *Element, meta bool, rev Revision) []byte {
+	kind := byte(kindElementRemoved)
+	if meta {
+		kind = kindStreamMetaRemoved
 	}
-	return appendElementPlace(appendElementHead(append(dst, recordFormat, kind, 0), k, rev), k, e)
+	return appendElementPosition(appendElementHead(append(dst, recordFormat, kind, 0), k, rev), k, e)
 }
 
-// ofElement reports whether the record is of an element that was put or removed, or of a cut.
-func (r *record) ofElement() bool {
-	return r.putsElement() || r.kind == kindNoElement || r.kind == kindNoSide || r.kind == kindCut
+// isElementChange reports whether the record puts or removes an element, or is a trim.
+func (r *record) isElementChange() bool {
+	return r.putsElement() || r.kind == kindElementRemoved || r.kind == kindStreamMetaRemoved || r.kind == kindTrim
 }
 
 // putsElement reports whether the record has an element's value.
-func (r *record) putsElement() bool { return r.kind == kindElement || r.kind == kindSide }
+func (r *record) putsElement() bool { return r.kind == kindElement || r.kind == kindStreamMeta }
 
-// ofSide reports whether the record is that of an element on the side of a stream.
-func (r *record) ofSide() bool { return r.kind == kindSide || r.kind == kindNoSide }
+// isStreamMeta reports whether the record changes stream metadata.
+func (r *record) isStreamMeta() bool {
+	return r.kind == kindStreamMeta || r.kind == kindStreamMetaRemoved
+}
 
 func appendElementHead(dst []byte, k *collection, rev Revision) []byte {
 	dst = appendBefore(append(dst, k.typ), rev, k.id())
 	return binary.AppendUvarint(dst, k.changes)
 }
 
-func appendElementPlace(dst []byte, k *collection, e *Element) []byte {
-	if layout(Type(k.typ)) == ranked.Placed {
+func appendElementPosition(dst []byte, k *collection, e *Element) []byte {
+	if layout(Type(k.typ)) == ranked.Positional {
 		dst = binary.BigEndian.AppendUint64(dst, e.Major)
 	}
 	return appendBytes(dst, e.Name)
@@ -89,7 +91,7 @@ func (r *record) decodeElement(d *decoder, rev Revision) {
 	if r.flags&flagDeadline != 0 {
 		e.Deadline = d.signed()
 	}
-	if layout(r.attr.Type) == ranked.Placed {
+	if layout(r.attr.Type) == ranked.Positional {
 		if len(d.b) < 8 {
 			d.bad, d.b = true, nil
 			return
@@ -103,11 +105,11 @@ func (r *record) decodeElement(d *decoder, rev Revision) {
 	case r.putsElement():
 		e.Value, d.b = d.b, nil
 		allowed = flagDeadline
-	case r.kind == kindCut:
+	case r.kind == kindTrim:
 		r.removed = int(d.number(1<<32 - 1))
 		allowed = flagLast
-		d.bad = d.bad || r.removed == 0 || layout(r.attr.Type) != ranked.Placed
+		d.bad = d.bad || r.removed == 0 || layout(r.attr.Type) != ranked.Positional
 	}
 	d.bad = d.bad || !r.attr.Type.HasElements() || r.changes == 0 || r.flags&^allowed != 0 ||
-		r.attr.Type == ZSet && r.kind == kindElement && len(e.Value) != 8 || r.ofSide() && r.attr.Type != Stream
+		r.attr.Type == ZSet && r.kind == kindElement && len(e.Value) != 8 || r.isStreamMeta() && r.attr.Type != Stream
 }

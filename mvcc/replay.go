@@ -9,12 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Replay rebuilds the index from r rows and chunks, in the order of revisions, by the steps that made it. Only the trees are built at the end,
-// from sorted handles. To read rows from Pebble takes about as long as to put them into the index, so the two run side by side in blocks if
-// there is a second core.
+// Replay rebuilds the index from r rows and chunks, in revision order, using the same operations that built it originally. Only the trees are built at the end, from sorted handles. Reading rows from Pebble takes about as long as indexing them, so the two run concurrently on blocks of records if there is a second core.
 
 const (
-	blockBytes = 4 << 20 // of rows, about; one larger row makes a larger block
+	blockBytes = 4 << 20 // approximate; a single larger row makes a larger block
 	blockRows  = 1 << 16
 )
 
@@ -30,11 +28,11 @@ const blockHead = 8 + 4 + 4
 
 // replayer is what replay carries from one record to the next.
 type replayer struct {
-	met  byID
-	run  elementRun
-	seen Revision // the newest record so far
-	last uint64   // no record is above this main revision
-	hot  bool     // there is memory left for values
+	collections collectionsByID
+	run         elementRun
+	seen        Revision // the newest record so far
+	last        uint64   // no record is above this main revision
+	loadValues  bool     // there is memory left for values
 }
 
 // replay reads every record. None may be above last.
@@ -62,7 +60,7 @@ func (s *Store) replay(last uint64) (err error) {
 		}
 		read, apply = apply, read
 	}
-	s.dropUnnamed()
+	s.dropOrphans()
 	return nil
 }
 
@@ -152,7 +150,7 @@ func (s *Store) replayBlock(b *block, p *replayer) error {
 		s.chunks.push(c)
 	}
 	var r record
-	p.hot = s.o.MaxMemory <= 0 || s.IndexMemory() < s.o.MaxMemory
+	p.loadValues = s.o.MaxMemory <= 0 || s.IndexMemory() < s.o.MaxMemory
 	for buf := b.buf; len(buf) > 0; {
 		rev := Revision{binary.NativeEndian.Uint64(buf), binary.NativeEndian.Uint32(buf[8:])}
 		n := int(binary.NativeEndian.Uint32(buf[12:]))
@@ -165,8 +163,8 @@ func (s *Store) replayBlock(b *block, p *replayer) error {
 		if err := r.decode(rev, v); err != nil {
 			return fmt.Errorf("record %v: %w", rev, err)
 		}
-		if p.run.gathers(&r) {
-			if err := s.gather(p, &r); err != nil {
+		if p.run.accepts(&r) {
+			if err := s.addToRun(p, &r); err != nil {
 				return fmt.Errorf("record %v: %w", rev, err)
 			}
 			continue
@@ -174,13 +172,13 @@ func (s *Store) replayBlock(b *block, p *replayer) error {
 		s.replayRun(&p.run)
 		switch r.kind {
 		case kindPut:
-			s.replayPut(&p.met, &r, rev, p.hot)
-		case kindElement, kindNoElement, kindSide, kindNoSide:
+			s.replayPut(&p.collections, &r, rev, p.loadValues)
+		case kindElement, kindElementRemoved, kindStreamMeta, kindStreamMetaRemoved:
 			if err := s.replayElement(p, &r, rev); err != nil {
 				return fmt.Errorf("record %v: %w", rev, err)
 			}
-		case kindCut:
-			if err := s.replayCut(p, &r, rev); err != nil {
+		case kindTrim:
+			if err := s.replayTrim(p, &r, rev); err != nil {
 				return fmt.Errorf("record %v: %w", rev, err)
 			}
 		case kindTombstone:
@@ -192,17 +190,17 @@ func (s *Store) replayBlock(b *block, p *replayer) error {
 			s.bind(r.database, r.keyspace, r.dropped, rev)
 		}
 	}
-	s.replayRun(&p.run) // the strings of the run are in this block
+	s.replayRun(&p.run) // the strings of the run alias this block
 	b.buf, b.rows = b.buf[:0], 0
 	return nil
 }
 
-// meet returns the cell of a record's key. It makes one if necessary, but does not put it in the tree.
-func (x *index) meet(r *record) (sp *space, ref uint32, c *cell, made bool) {
-	if x.fresh != nil {
-		return x.meetNew(r)
+// ensureCell returns the cell of a record's key. It makes one if necessary, but does not put it in the tree.
+func (x *index) ensureCell(r *record) (sp *space, ref uint32, c *cell, made bool) {
+	if x.filling != nil {
+		return x.newCellFor(r)
 	}
-	sp = x.use(r.keyspace)
+	sp = x.ensureSpace(r.keyspace)
 	hash := x.hash.name(r.key)
 	if ref = sp.table.find(&x.heap, hash, r.key); ref != 0 {
 		return sp, ref, x.cell(ref), false
@@ -212,23 +210,23 @@ func (x *index) meet(r *record) (sp *space, ref uint32, c *cell, made bool) {
 	return sp, ref, c, true
 }
 
-func (x *index) replayPut(met *byID, r *record, rev Revision, hot bool) {
+func (x *index) replayPut(seen *collectionsByID, r *record, rev Revision, hot bool) {
 	var handle uint32
 	if !r.collection.IsZero() {
 		var k *collection
-		handle, k = x.meetCollection(met, r.attr.Type, r.collection)
+		handle, k = x.ensureCollection(seen, r.attr.Type, r.collection)
 		k.flags |= collBound
 	}
-	sp, ref, c, made := x.meet(r)
+	sp, ref, c, made := x.ensureCell(r)
 	if handle != 0 {
-		met.cells[met.at] = ref
+		seen.cells[seen.at] = ref
 	}
 	if made || !c.live() {
 		sp.live++
 	}
 	if !made {
 		same := r.flags&flagFarRow != 0 && c.large() && x.valueRow(c) == r.row || handle != 0 && c.collection() && c.handle() == handle
-		x.end(ref, c, rev, !same)
+		x.retireVersion(ref, c, rev, !same)
 		x.freeValue(c)
 	}
 	c.flags &^= cellTombstone
@@ -250,18 +248,18 @@ func (x *index) replayPut(met *byID, r *record, rev Revision, hot bool) {
 }
 
 func (x *index) replayTombstone(r *record, rev Revision) {
-	sp, ref, c, made := x.meet(r)
+	sp, ref, c, made := x.ensureCell(r)
 	if made {
-		sp.live++ // bury subtracts it again
+		sp.live++ // makeTombstone subtracts it again
 	} else {
 		if !c.live() {
-			sp.live++ // the versions between the two are compacted
+			sp.live++ // the versions between the two tombstones are compacted
 		}
 		if r.flags&flagMoved != 0 && c.collection() {
 			x.collection(c.handle()).flags &^= collBound // unless the key that it was moved to names it
 		}
-		x.end(ref, c, rev, r.flags&flagMoved == 0)
+		x.retireVersion(ref, c, rev, r.flags&flagMoved == 0)
 		x.freeValue(c)
 	}
-	x.bury(sp, ref, c, rev)
+	x.makeTombstone(sp, ref, c, rev)
 }

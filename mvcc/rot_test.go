@@ -116,17 +116,17 @@ func flipped(t *testing.T, from vfs.FS, rng *rand.Rand) (to vfs.FS, what string)
 	return to, fmt.Sprintf("byte %d of %s", at, name)
 }
 
-// TestDamageIsReported flips a bit in some file. Then reads fail, and Damaged is called if the file has rows. Or the bit was not needed and
+// TestDamageIsReported flips a bit in some file. Then reads fail, and OnCorruption is called if the file has rows. Or the bit was not needed and
 // everything is right. Or the store is an earlier one, with the applied index of that time.
 func TestDamageIsReported(t *testing.T) {
 	fs, facts := rotten(t)
-	told := 0
+	reported := 0
 	for seed := range uint64(rotSeeds) {
 		one, what := flipped(t, fs, rand.New(rand.NewPCG(seed, 1)))
 		var damaged atomic.Int32
 		o := rotOptions(one)
 		ctx, end := context.WithCancel(context.Background())
-		o.Damaged = func(path string, err error) {
+		o.OnCorruption = func(path string, err error) {
 			if damaged.Add(1); !strings.HasSuffix(path, ".sst") || err == nil {
 				t.Errorf("%s: damage of %q: %v", what, path, err)
 			}
@@ -143,11 +143,11 @@ func TestDamageIsReported(t *testing.T) {
 			t.Errorf("%s: %v, and nobody is told of damage", what, err)
 		}
 		if damaged.Load() > 0 {
-			told++
+			reported++
 		}
 	}
-	if told < rotSeeds/10 {
-		t.Errorf("rows were damaged %d times in %d", told, rotSeeds)
+	if reported < rotSeeds/10 {
+		t.Errorf("rows were damaged %d times in %d", reported, rotSeeds)
 	}
 }
 

@@ -38,9 +38,9 @@ func newSim(t *testing.T, seed uint64) *sim {
 	m.states = []*modelState{m.now.clone()}
 	m.o = Options{Dir: "store", FS: m.fs, Seed: seed, MemTableBytes: 1 << 20, HeapMemory: seed%2 == 0}
 	m.o.chunkRecords = [...]int{chunkRecords, 1, 2, 3, 5, 9}[m.rnd.IntN(6)]
-	m.o.chunkLeast = 1 + m.rnd.IntN(4)
-	m.o.lingerMin, m.o.chunkMin = 1+m.rnd.IntN(300), 1+m.rnd.IntN(100)
-	m.o.rowsAtOnce = []int{0, 1, 2000}[m.rnd.IntN(3)]
+	m.o.chunkRecordsMin = 1 + m.rnd.IntN(4)
+	m.o.deadRecordsMin, m.o.smallChunksMax = 1+m.rnd.IntN(300), 1+m.rnd.IntN(100)
+	m.o.pebbleBatchBytesMax = []int{0, 1, 2000}[m.rnd.IntN(3)]
 	m.open()
 	t.Cleanup(func() { m.s.Close() })
 	return m
@@ -79,7 +79,7 @@ func (m *sim) catchUp() {
 		}
 		if m.rnd.IntN(8) == 0 {
 			m.s.Lock()
-			m.s.Cool(1<<20, 1+m.rnd.IntN(100))
+			m.s.Offload(1<<20, 1+m.rnd.IntN(100))
 			m.s.Unlock()
 		}
 	}
@@ -277,7 +277,7 @@ func (m *sim) op(tx *Tx, rnd *rand.Rand) {
 	case n == 90 || n == 91:
 		tx.Flush(db)
 		if len(m.now.live(ks)) > 0 {
-			m.now.bound[db] = Keyspace(madeFirst + m.now.made)
+			m.now.bound[db] = Keyspace(firstFlushSpace + m.now.made)
 			m.now.made++
 		}
 	case n == 92 || n == 93:
@@ -304,10 +304,10 @@ func TestStoreAgainstModel(t *testing.T) {
 			m := newSim(t, seed)
 			for range 12 {
 				m.grow(20 + m.rnd.IntN(60))
-				m.checkPast()
+				m.checkAllRevisions()
 				m.checkRows()
 				m.disturb()
-				m.checkPast()
+				m.checkAllRevisions()
 				m.checkRows()
 			}
 		})
@@ -358,7 +358,7 @@ func (m *sim) age() {
 		m.t.Fatal(err)
 	}
 	m.open()
-	if got := m.s.meta[metaFormat]; len(got) != 1 || got[0] < diskFormat || got[0] > cutFormat {
+	if got := m.s.meta[metaFormat]; len(got) != 1 || got[0] < diskFormat || got[0] > trimFormat {
 		m.t.Fatalf("format %v after opening an old store", got)
 	}
 }

@@ -18,7 +18,7 @@ const (
 	snapshotMagic   = "redoubt snapshot\x01" // ends with the version of the format
 	snapshotKeyMax  = 64 << 10
 	snapshotRowMax  = 1 << 30
-	snapshotStopRow = 1024    // rows between two looks at stop
+	snapshotStopRow = 1024    // rows between two checks of stop
 	restoreBatch    = 8 << 20 // bytes gathered for one batch
 	readPiece       = 1 << 20 // memory for a value grows by this much, and only as its bytes arrive
 )
@@ -103,11 +103,10 @@ func closed(stop <-chan struct{}) bool {
 	}
 }
 
-// Restore builds a store in o.Dir from a stream that WriteTo wrote, and makes it durable. o.Dir must not hold a store. After an error the
-// directory has to be deleted. Restore reads nothing behind the snapshot.
+// Restore builds a store in o.Dir from a stream that WriteTo wrote, and makes it durable. o.Dir must not hold a store. After an error the directory has to be deleted. Restore does not read beyond the end of the snapshot.
 func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
 	dir := o.Dir
-	db, err := openEngine(Options{Dir: dir, FS: o.FS, Trouble: o.Trouble})
+	db, err := openEngine(Options{Dir: dir, FS: o.FS, OnError: o.OnError})
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", dir, err)
 	}
@@ -123,7 +122,7 @@ func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
 	return db.Flush()
 }
 
-// snapshotReader reads single bytes where it must, so that it consumes nothing behind the snapshot. r should be buffered.
+// snapshotReader reads single bytes where it must, so that it consumes nothing after the snapshot. r should be buffered.
 type snapshotReader struct {
 	r   io.Reader
 	sum hash.Hash64

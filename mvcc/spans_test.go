@@ -16,7 +16,7 @@ func TestTableSpans(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for round := range uint64(levelZeroDeep) {
+	for round := range uint64(levelZeroDepthMax) {
 		b := s.Begin()
 		s.Lock()
 		for i := range 100 {

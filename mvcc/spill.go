@@ -14,7 +14,7 @@ func (tx *Tx) Spill() {
 	}
 	tx.forgetUndo()
 	allowance, unlisted := tx.allowance, tx.unlisted+uint32(len(tx.changes))
-	tx.kept = nil // the reply of a pop refers to it
+	tx.saved = nil // the reply of a pop refers to it
 	tx.reset()
 	tx.allowance, tx.unlisted = allowance, unlisted
 }

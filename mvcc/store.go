@@ -24,34 +24,33 @@ type Store struct {
 	db *pebble.DB
 	o  Options
 
-	// current is the main revision of the newest transaction committed in memory. Revision, up to which readers may ask Pebble, follows when
-	// the batch is in Pebble. Invariant: published <= current, and equal while no batch is open.
+	// current is the main revision of the newest transaction committed in memory. published, up to which readers may query Pebble, catches up when the batch is in Pebble. Invariant: published <= current, and they are equal while no batch is open.
 	current uint64
 	chain   uint64
 	seed    uint64
 
-	milestones milestones
-	typesBegin bool // see TypesBeginGenerations
+	milestones          milestones
+	typeChangeRecreates bool // see SetTypeChangeRecreates
 
-	published atomic.Uint64
-	applied   atomic.Uint64
-	chained   atomic.Uint64 // chain as of published
-	oldest    atomic.Uint64 // compacted, for readers without the lock
-	frontier  atomic.Uint64 // main revision at which chunks begin in Pebble: tells where to look for a record first
+	published      atomic.Uint64
+	applied        atomic.Uint64
+	publishedChain atomic.Uint64 // chain as of published
+	oldest         atomic.Uint64 // compacted, for readers without the lock
+	frontier       atomic.Uint64 // main revision at which chunks begin in Pebble: tells where to look for a record first
 
-	chunkBytes atomic.Int64 // memory of chunks, for goroutines other than the applier, which may not look at them
-	touched    atomic.Int64 // bytes written to memtables since GiveBack
+	chunkBytes    atomic.Int64 // memory of chunks, for goroutines other than the applier, which must not access them
+	memtableBytes atomic.Int64 // bytes written to memtables since ReleaseMemtables
 
 	metaMu sync.Mutex
-	meta   map[string][]byte // rows of m as committed
+	meta   map[string][]byte // the committed m rows
 	format byte              // of the directory; only the applier uses it
 
-	handed     handedBack
-	rebuilding sync.Mutex // see oneRebuild; locked before mu, never while mu is held
+	released   releasedTrees
+	rebuilding sync.Mutex // see largeRebuildMin; locked before mu, never while mu is held
 
-	batch  Batch
-	chunks chunks // used by the applier and by replay alone
-	cooler cooler
+	batch   Batch
+	chunks  chunks // used only by the applier and by replay
+	offload offloadCursor
 }
 
 // Close flushes and closes the store. Nobody may use it any more.
@@ -72,7 +71,7 @@ func (s *Store) Revision() uint64 { return s.published.Load() }
 func (s *Store) Compacted() uint64 { return s.oldest.Load() }
 
 // ChainHash returns the hash over every record up to Revision.
-func (s *Store) ChainHash() uint64 { return s.chained.Load() }
+func (s *Store) ChainHash() uint64 { return s.publishedChain.Load() }
 
 // Meta returns a copy of the m row of that name as last committed, or nil if there is none.
 func (s *Store) Meta(name string) []byte {
@@ -94,8 +93,7 @@ func (s *Store) Metas(prefix string) (names []string) {
 	return names
 }
 
-// TakeMetas returns the m rows whose names begin with a prefix, in the order of their names, and forgets them. After a start, the owner of
-// rows written by StoreMeta gets their values this way.
+// TakeMetas returns the m rows whose names begin with a prefix, sorted by name, and drops them from memory. After a restart, this is how the owner of rows written by StoreMeta gets their values.
 func (s *Store) TakeMetas(prefix string) (names []string, values [][]byte) {
 	names = s.Metas(prefix)
 	s.metaMu.Lock()
@@ -129,7 +127,7 @@ func (s *Store) Leases(fn func(id uint64, row []byte) bool) {
 // Lock excludes all others. The applier holds it while it executes requests.
 func (s *Store) Lock() { s.mu.Lock() }
 
-// Unlock ends Lock.
+// Unlock releases Lock.
 func (s *Store) Unlock() { s.mu.Unlock() }
 
 // RLock excludes the applier.
@@ -138,7 +136,7 @@ func (s *Store) RLock() { s.mu.RLock() }
 // TryRLock takes RLock if that needs no waiting, and reports whether it did.
 func (s *Store) TryRLock() bool { return s.mu.TryRLock() }
 
-// RUnlock ends RLock.
+// RUnlock releases RLock.
 func (s *Store) RUnlock() { s.mu.RUnlock() }
 
 // Flush makes everything committed durable, and returns when it is.
@@ -150,7 +148,7 @@ func (s *Store) FlushAsync() (<-chan struct{}, error) { return s.db.AsyncFlush()
 // readRecord reads the record of a revision. It returns errNoRow when there is none (any more).
 func (s *Store) readRecord(rev Revision) (r record, err error) { return s.readRecordOf(s.db, rev) }
 
-// readRecordOf is readRecord for a given Pebble snapshot, or for the present.
+// readRecordOf is readRecord for a given Pebble snapshot, or for the database itself.
 func (s *Store) readRecordOf(db pebble.Reader, rev Revision) (r record, err error) {
 	b, err := s.readRecordRow(db, rev)
 	if err != nil {
@@ -184,21 +182,21 @@ func (s *Store) load(it Item) ([]byte, error) {
 	if !it.Cold {
 		return it.Value, nil
 	}
-	if s.fork != nil {
-		return s.fork.loadString(&it), nil
+	if s.scratch != nil {
+		return s.scratch.loadString(&it), nil
 	}
 	if it.Len > inlineMax {
 		b, err := readRow(s.db, 'v', it.row)
 		if err == nil && it.patches != 0 {
 			b, err = s.patch(b, &it)
 		}
-		return b, gone(err)
+		return b, missingAsCompacted(err)
 	}
 	r, err := s.readRecord(it.Mod)
-	return r.value, gone(err)
+	return r.value, missingAsCompacted(err)
 }
 
-func gone(err error) error {
+func missingAsCompacted(err error) error {
 	if errors.Is(err, errNoRow) {
 		return ErrCompacted
 	}

@@ -70,7 +70,7 @@ func TestLeasesAndMetaSurvive(t *testing.T) {
 	}
 }
 
-// TestMetaOfTransaction: rows of facts may be part of a transaction. Then the chain hash covers them.
+// TestMetaOfTransaction: metadata rows may be part of a transaction. Then the chain hash covers them.
 func TestMetaOfTransaction(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem()}
 	s, err := Open(o)
@@ -112,8 +112,8 @@ func TestMetaOfTransaction(t *testing.T) {
 	s.Close()
 }
 
-// TestRowsApart: rows that their owner has in memory are on disk alone, and handed over after a start.
-func TestRowsApart(t *testing.T) {
+// TestUncachedMetaRows: rows that their owner has in memory are stored only on disk, and returned after a restart.
+func TestUncachedMetaRows(t *testing.T) {
 	o := Options{Dir: "store", FS: vfs.NewMem(), HeapMemory: true}
 	s, err := Open(o)
 	if err != nil {
@@ -152,7 +152,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Error("a directory in use was opened")
 	}
 	db := s.db
-	if err := db.Set([]byte("m"+metaFormat), []byte{cutFormat + 1}, pebble.NoSync); err != nil {
+	if err := db.Set([]byte("m"+metaFormat), []byte{trimFormat + 1}, pebble.NoSync); err != nil {
 		t.Fatal(err)
 	}
 	s.Close()
@@ -242,7 +242,7 @@ func TestSnapshotRefusesDamage(t *testing.T) {
 }
 
 // Values go to disk and come back. Recently used values stay in memory, and so do those that are not on disk yet.
-func TestCoolAndWarm(t *testing.T) {
+func TestOffloadAndLoad(t *testing.T) {
 	s := newStore(t)
 	sizes := map[string]int{"counter": 8, "small": 64, "inline": 256, "large": 257, "huge": 100_000}
 	value := func(n int) string { return strings.Repeat("v", n) }
@@ -254,7 +254,7 @@ func TestCoolAndWarm(t *testing.T) {
 		refs[key] = tx.Put(1, []byte(key), Attr{Type: String}, []byte(value(sizes[key])))
 	}
 	tx.Commit()
-	if freed := s.Cool(1<<40, 100); freed != 0 {
+	if freed := s.Offload(1<<40, 100); freed != 0 {
 		t.Errorf("%d bytes were cooled that no disk has", freed)
 	}
 	s.Unlock()
@@ -264,7 +264,7 @@ func TestCoolAndWarm(t *testing.T) {
 	s.Access(refs["small"], 5)
 	s.Lock()
 	before := s.values.Stats().Used
-	freed := s.Cool(1<<40, 6)
+	freed := s.Offload(1<<40, 6)
 	if got := before - s.values.Stats().Used; got != freed || freed < 100_000 {
 		t.Errorf("cooled %d bytes, values shrank by %d", freed, got)
 	}
@@ -278,7 +278,7 @@ func TestCoolAndWarm(t *testing.T) {
 		if err != nil || string(got) != value(n) {
 			t.Errorf("%s: loaded %d bytes, %v", key, len(got), err)
 		}
-		if warmed := s.Warm(it.Ref, it.Mod, got); warmed != it.Cold {
+		if warmed := s.MakeResident(it.Ref, it.Mod, got); warmed != it.Cold {
 			t.Errorf("%s: warmed %v", key, warmed)
 		}
 		if again, _ := s.View().Lookup(1, []byte(key)); again.Cold || string(again.Value) != value(n) || again.row != it.row {
@@ -289,7 +289,7 @@ func TestCoolAndWarm(t *testing.T) {
 		t.Errorf("accessed at %d, want 5", got)
 	}
 	apply(t, s, put("small", "other"))
-	if s.Warm(refs["small"], Revision{1, 1}, []byte(value(64))) {
+	if s.MakeResident(refs["small"], Revision{1, 1}, []byte(value(64))) {
 		t.Error("warmed a value that was overwritten")
 	}
 }
@@ -323,7 +323,7 @@ func TestStaleRef(t *testing.T) {
 
 // A bind row stays until the keyspace that it dropped is gone, even if the binding is superseded before.
 func TestDropSurvivesRestartBetweenSteps(t *testing.T) {
-	o := Options{Dir: "store", FS: vfs.NewMem(), chunkRecords: 1, chunkLeast: 1} // a restart forgets what is freed of a chunk
+	o := Options{Dir: "store", FS: vfs.NewMem(), chunkRecords: 1, chunkRecordsMin: 1} // a restart forgets what is freed of a chunk
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -371,9 +371,9 @@ func elementRecords(x *index) (all [][]byte) {
 		{Stream, Element{Major: 5, Name: []byte("\x01"), Value: []byte("entry")}},
 	} {
 		k := &collection{idMain: 7, idSub: 1, typ: uint8(e.t), changes: 300}
-		all = append(all, appendElement(nil, k, &e.e, false, Revision{9, 3}), appendElementGone(nil, k, &e.e, false, Revision{9, 3}))
+		all = append(all, appendElement(nil, k, &e.e, false, Revision{9, 3}), appendElementRemoval(nil, k, &e.e, false, Revision{9, 3}))
 		if e.t == Stream {
-			all = append(all, appendElement(nil, k, &e.e, true, Revision{9, 3}), appendElementGone(nil, k, &e.e, true, Revision{9, 3}))
+			all = append(all, appendElement(nil, k, &e.e, true, Revision{9, 3}), appendElementRemoval(nil, k, &e.e, true, Revision{9, 3}))
 		}
 	}
 	for _, rev := range []Revision{{9, 3}, {7, 1}} { // made here, and made earlier
@@ -409,12 +409,12 @@ func FuzzRecord(f *testing.F) {
 		}
 		var out []byte
 		switch r.kind {
-		case kindElement, kindNoElement, kindSide, kindNoSide:
+		case kindElement, kindElementRemoved, kindStreamMeta, kindStreamMetaRemoved:
 			k := &collection{idMain: r.collection.Main, idSub: r.collection.Sub, typ: uint8(r.attr.Type), changes: r.changes}
 			if r.putsElement() {
-				out = appendElement(nil, k, &r.element, r.ofSide(), rev)
+				out = appendElement(nil, k, &r.element, r.isStreamMeta(), rev)
 			} else {
-				out = appendElementGone(nil, k, &r.element, r.ofSide(), rev)
+				out = appendElementRemoval(nil, k, &r.element, r.isStreamMeta(), rev)
 			}
 		case kindPut:
 			x := newIndex(1, &Options{HeapMemory: true})
@@ -455,7 +455,7 @@ func FuzzRecord(f *testing.F) {
 }
 
 func FuzzState(f *testing.F) {
-	f.Add(state{applied: 9, revision: 300, compacted: 200, chain: 1 << 60, made: 3}.append(nil))
+	f.Add(state{applied: 9, revision: 300, compacted: 200, chain: 1 << 60, flushSpaces: 3}.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var st, again state
 		if st.decode(b) != nil {

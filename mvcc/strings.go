@@ -7,7 +7,7 @@ import (
 
 // This file shows the store as an ordered map of strings, in which keys of other types do not exist.
 
-// diskEffort is how many keys a walk passes in the time that it takes to read one record of the past.
+// diskEffort is how many keys a walk can visit in the time that it takes to read one historical record.
 const diskEffort = 30
 
 // Strings calls fn with the strings whose keys are at least from and below to, in order. An empty to is no limit. The walk stops when fn returns
@@ -73,22 +73,21 @@ func (v View) seesString(c *cell) bool {
 	if c.modMain <= v.main {
 		return c.live() && !c.collection()
 	}
-	p := v.visiblePast(c)
-	return p != nil && p.flags&pastHolds == 0
+	p := v.visibleOldVersion(c)
+	return p != nil && p.flags&oldIsCollection == 0
 }
 
 // Put returns the version that a ChangePut has made. View.Load returns its whole value, even if the change wrote only a part.
-func (l *Logged) Put() Item { return l.now.keyVersion(l.Rev) }
+func (l *FeedChange) Put() Item { return l.rec.keyVersion(l.Rev) }
 
-// Superseded returns the revision of the version that a change of a key has ended, or zero if the
-// key did not exist.
-func (l *Logged) Superseded() Revision { return l.old }
+// Superseded returns the revision of the version that a change of a key superseded, or zero if the key did not exist.
+func (l *FeedChange) Superseded() Revision { return l.old }
 
 // VersionAt returns the version of a key that was written at a revision. The error is ErrCompacted
 // if that version is gone. The caller holds no lock of the store.
 func (s *Store) VersionAt(rev Revision) (Item, error) {
 	r, err := s.readRecord(rev)
-	return r.keyVersion(rev), gone(err)
+	return r.keyVersion(rev), missingAsCompacted(err)
 }
 
 func (r *record) keyVersion(rev Revision) Item {
@@ -97,6 +96,5 @@ func (r *record) keyVersion(rev Revision) Item {
 	return it
 }
 
-// TypesBeginGenerations sets whether a key that gets a value of another type begins a generation, with a new create revision and version 1.
-// Otherwise its generation goes on. It needs Lock.
-func (s *Store) TypesBeginGenerations(begin bool) { s.typesBegin = begin }
+// SetTypeChangeRecreates sets whether a key that gets a value of another type starts a new generation, with a new create revision and version 1. Otherwise its generation continues. It needs Lock.
+func (s *Store) SetTypeChangeRecreates(begin bool) { s.typeChangeRecreates = begin }

@@ -6,14 +6,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// table finds the cells of one keyspace by the hash of their key. It keeps them in the order of that hash, which is the order of SCAN. A
-// cursor of SCAN is the hash at which to continue, and stays valid whatever is added, removed or split meanwhile.
+// table finds the cells of one keyspace by the hash of their key. It keeps them in hash order, which is the order of SCAN. A SCAN cursor is the hash at which to continue, and stays valid whatever is added, removed or split meanwhile.
 //
-// The top rootBits of the hash select the root's slot. Below it is an extendible directory of segments. Each segment is a sorted array of
-// 8-byte entries: the other tagBits of the hash, then the cell's handle. A full segment is split in two at its middle bit. That touches
-// neither cells nor other segments, so the whole table never has to move at once. As hashes are uniform, an entry's place in its segment can
-// be guessed to within a cache line or two. (Open addressing takes as much memory at its usual load and has no order; a sorted tree of handles
-// has order, but each comparison costs a cache miss.)
+// The top rootBits of the hash select a slot of the root. Below it is an extendible directory of segments. Each segment is a sorted array of 8-byte entries: the remaining tagBits of the hash, then the cell's handle. A full segment is split in two at its middle bit. That touches neither cells nor other segments, so the whole table never has to be rehashed at once. Since hashes are uniform, an entry's index in its segment can be guessed to within a cache line or two. (Open addressing uses as much memory at its usual load and has no order; a sorted tree of handles has order, but each comparison costs a cache miss.)
 type table struct {
 	mem  *slab.Arena
 	root [1 << rootBits]*directory
@@ -36,12 +31,12 @@ const (
 	rootBits     = 6
 	tagBits      = 32
 	segmentMax   = 256 // entries of a segment before it is split: 2 KiB
-	segmentStep  = 32  // entries by which its room grows
+	segmentStep  = 32  // entries by which its capacity grows
 	segmentFirst = 4
 	depthMax     = 24 // segments of this depth are not split any more, and grow up to segmentLimit
 	segmentLimit = 8192
 	pickWalkMax  = 64 * segmentMax
-	pickTries    = 256
+	pickAttempts = 256
 )
 
 func newTable(mem *slab.Arena) *table { return &table{mem: mem} }
@@ -54,7 +49,7 @@ func (t *table) entries(s *segment) []uint64 {
 
 func (d *directory) at(tag uint32) *segment { return &d.slots[tag>>(tagBits-d.depth)] }
 
-// seek returns the place of the first entry whose tag is not below the given one.
+// seek returns the index of the first entry whose tag is not below the given one.
 func seek(list []uint64, tag uint32, depth uint8) int {
 	i := int(uint64(tag<<depth) * uint64(len(list)) >> 32)
 	for i < len(list) && uint32(list[i]>>32) < tag {
@@ -146,7 +141,7 @@ func growth(capacity uint16) uint16 {
 	return segmentStep
 }
 
-// resize moves a segment's entries to a slot of another size. If the slab gives both sizes the same room, that is needless work, but correct.
+// resize moves a segment's entries to a slot of another size. If the slab rounds both sizes to the same class, that is wasted work, but correct.
 func (t *table) resize(s segment, capacity uint16) segment {
 	old := s
 	s.cap = capacity
@@ -175,11 +170,11 @@ func (t *table) split(d *directory, tag uint32) {
 	}
 	list := t.entries(&s)
 	bit := uint32(1) << (tagBits - 1 - s.depth)
-	cut := 0
-	for cut < len(list) && uint32(list[cut]>>32)&bit == 0 {
-		cut++
+	middle := 0
+	for middle < len(list) && uint32(list[middle]>>32)&bit == 0 {
+		middle++
 	}
-	low, high := t.part(list[:cut], s.depth+1), t.part(list[cut:], s.depth+1)
+	low, high := t.part(list[:middle], s.depth+1), t.part(list[middle:], s.depth+1)
 	t.mem.Free(slab.Ref(s.ref))
 	d.set(tag&^bit, low)
 	d.set(tag|bit, high)
@@ -241,9 +236,7 @@ func (t *table) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
 	}
 }
 
-// pick returns a handle chosen by seed, each with about the same chance; 0 if the table is empty. In a small table it counts to the handle. In
-// a large one it tries random places until it hits an entry, so every entry has the same chance. That takes few tries if the directory is well
-// filled. A table that shrank to a fraction of its size is walked from a random place instead.
+// pick returns a handle chosen by seed, each with about the same probability, or 0 if the table is empty. In a small table it counts up to the handle. In a large one it probes random positions until it hits an entry, so every entry is equally likely. That takes few attempts if the directory is well filled. A table that has shrunk to a fraction of its size is walked from a random position instead.
 func (t *table) pick(seed uint64) uint32 {
 	if t.len <= pickWalkMax {
 		return t.nth(splitMix(seed))
@@ -254,16 +247,16 @@ func (t *table) pick(seed uint64) uint32 {
 			depth = max(depth, d.depth)
 		}
 	}
-	for range pickTries {
+	for range pickAttempts {
 		seed = splitMix(seed)
-		place := seed >> (64 - hashBits)
-		d := t.root[place>>tagBits]
+		pos := seed >> (64 - hashBits)
+		d := t.root[pos>>tagBits]
 		if d == nil {
 			continue
 		}
-		tag, index := uint32(place), int(seed&(segmentMax-1))
+		tag, index := uint32(pos), int(seed&(segmentMax-1))
 		s := d.at(tag)
-		// A segment of low depth covers several places, and counts only at the first.
+		// A segment of low depth covers several positions, and counts only at the first.
 		if tag<<s.depth>>(tagBits-(depth-s.depth)) == 0 && index < int(s.n) {
 			return uint32(t.entries(s)[index])
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestTableAgainstMap drives a table through growth and decay beside a map.
+// TestTableAgainstMap grows and shrinks a table, and compares it with a map.
 func TestTableAgainstMap(t *testing.T) {
 	x := newIndex(3, &Options{HeapMemory: true})
 	tab := newTable(x.tables)

@@ -1,11 +1,9 @@
 package mvcc
 
-// Timed calls fn, in no particular order, with each live key that has a deadline or a lease, or whose fields have deadlines. It visits the
-// cells in the order in which they lie in memory. In the order of keys, each cell would be a cache miss, and this the longest part of a
-// start.
-func (s *Store) Timed(fn func(ks Keyspace, ref Ref, a Attr)) {
+// EachExpiring calls fn, in no particular order, with each live key that has a deadline or a lease, or whose fields have deadlines. It visits the cells in memory order. In key order each cell would be a cache miss, which would make this the slowest part of startup.
+func (s *Store) EachExpiring(fn func(ks Keyspace, ref Ref, a Attr)) {
 	bound := map[uint32]bool{}
-	for _, db := range s.View().Expiring() {
+	for _, db := range s.View().DatabasesWithStaging() {
 		bound[uint32(db.Keyspace)] = true
 	}
 	for ref := s.cells.Next(0); ref != 0; ref = s.cells.Next(ref) {

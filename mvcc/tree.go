@@ -16,12 +16,11 @@ type tree struct {
 	t *btree.BTreeG[uint32]
 	h *heap
 
-	// probe is the key that a reader looks for. The handle probeRef stands for it in comparisons. Readers run side by side, so a lock lets one
-	// of them use it at a time.
+	// probe is the key that a reader is looking for. The handle probeRef stands for it in comparisons. Readers run concurrently, so probeMu lets one of them use it at a time.
 	probe   []byte
 	probeMu sync.Mutex
 
-	rising uint32 // the handle that insertLast is adding, which counts as greater than any other
+	appending uint32 // the handle that insertLast is adding, which counts as greater than any other
 }
 
 const probeRef = 0 // no cell has the handle 0
@@ -33,8 +32,8 @@ func newTree(h *heap, nodes *btree.FreeListG[uint32]) *tree {
 }
 
 func (t *tree) less(a, b uint32) bool {
-	if t.rising != 0 {
-		return a != t.rising
+	if t.appending != 0 {
+		return a != t.appending
 	}
 	return bytes.Compare(t.key(a), t.key(b)) < 0
 }
@@ -54,9 +53,9 @@ func (t *tree) insert(ref uint32) {
 
 // insertLast adds a handle whose key is greater than all others, without comparing them. Nobody may read the tree meanwhile.
 func (t *tree) insertLast(ref uint32) {
-	t.rising = ref
+	t.appending = ref
 	t.t.ReplaceOrInsert(ref)
-	t.rising = 0
+	t.appending = 0
 }
 
 func (t *tree) remove(ref uint32) {
@@ -91,7 +90,7 @@ func (t *tree) ascend(from []byte, fn func(ref uint32) bool) {
 	}
 }
 
-// takeMin removes and returns the handle of the least key; 0 if the tree is empty.
+// takeMin removes and returns the handle of the smallest key, or 0 if the tree is empty.
 func (t *tree) takeMin() uint32 {
 	ref, _ := t.t.DeleteMin()
 	return ref

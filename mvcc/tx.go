@@ -6,8 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Tx has one request's changes. They are made in the index at once, together with a note of how to undo them, and written to the batch at
-// Commit. All methods need the store's Lock.
+// Tx holds one request's changes. They are applied to the index at once, each with an undo entry, and written to the batch at Commit. All methods need the store's Lock.
 type Tx struct {
 	s       *Store
 	b       *Batch
@@ -18,28 +17,28 @@ type Tx struct {
 	buf     []byte // the bytes of rows, except large values
 	digest  xxhash.Digest
 
-	elements []elementUndo
-	kept     []byte // names and values of elements, for undo and changes
-	patched  []patchUndo
-	cuts     []cutUndo
-	keptRows [][]byte // values of v rows that were changed in part since: see keepRow
-	sought   sought
-	run      elementRun // see FillDraft
-	unlisted uint32     // changes that are not in the list, since nothing needs them there
+	elements  []elementUndo
+	saved     []byte // names and values of elements, for undo and changes
+	patched   []patchUndo
+	trims     []trimUndo
+	savedRows [][]byte // values of v rows that have been patched since, and large r rows: see saveRowValue and addSeparateRow
+	lookup    elementLookup
+	run       elementRun // see FillStaged
+	unlisted  uint32     // number of changes omitted from changes, since nothing needs them there
 
 	allowance *Allowance // of the running command; nil if there is none
-	version   uint64     // that the next put gives its key; 0 is the next one. See Write
+	version   uint64     // the version that the next put gives its key; 0 means the next version. See Write
 }
 
-// Mark is a place in a transaction to which Rollback can return.
-type Mark struct{ changes, undo, rows, buf, kept int }
+// Mark is a position in a transaction to which Rollback can return.
+type Mark struct{ changes, undo, rows, buf, saved int }
 
 // Revision returns the revision of the next change.
 func (tx *Tx) Revision() Revision {
 	return Revision{tx.s.current + 1, uint32(len(tx.changes)) + tx.unlisted}
 }
 
-// Keyspace returns the present keyspace of the database. It makes no change, even if the database was never used before.
+// Keyspace returns the database's current keyspace. It makes no change, even if the database has never been used.
 func (tx *Tx) Keyspace(db uint32) Keyspace { return tx.s.keyspace(db, latest) }
 
 // Lookup returns the key's live version, whether its deadline has passed or not.
@@ -93,53 +92,53 @@ func (tx *Tx) Put(ks Keyspace, key []byte, a Attr, value []byte) Ref {
 	if a.Type.HasElements() {
 		panic(fmt.Sprintf("mvcc: a value for key %q of type %d, which has elements", key, a.Type))
 	}
-	tx.takes(1, len(key)+2*len(value)) // twice: in memory, and on its way to disk
+	tx.charge(1, len(key)+2*len(value)) // twice: in memory, and on its way to disk
 	return tx.put(ks, key, a, value)
 }
 
-// put is Put without counting for the allowance.
+// put is Put without charging the allowance.
 func (tx *Tx) put(ks Keyspace, key []byte, a Attr, value []byte) Ref {
-	ref, c, u := tx.next(ks, key, a)
+	ref, c, u := tx.newVersion(ks, key, a)
 	u.freeNew = true
 	tx.s.setValue(c, value, c.mod())
 	tx.writePut(c, c.mod())
 	return Ref(ref)
 }
 
-// next makes the next version of a key, live or not. The caller sets its value.
-func (tx *Tx) next(ks Keyspace, key []byte, a Attr) (ref uint32, c *cell, u *undo) {
+// newVersion makes the next version of a key, live or not. The caller sets its value.
+func (tx *Tx) newVersion(ks Keyspace, key []byte, a Attr) (ref uint32, c *cell, u *undo) {
 	s := tx.s
 	sp, rev := tx.space(ks), tx.Revision()
-	n := tx.change(ChangePut, ks)
+	n := tx.addChange(ChangePut, ks)
 	n.New = a
 	if ref = s.seek(sp, key); ref == 0 {
 		ref, c = s.create(sp, s.hash.name(key), key)
-		s.near = ref
-		u = tx.note(undoCreate, ref)
+		s.lastFound = ref
+		u = tx.addUndo(undoCreate, ref)
 	} else {
 		c = s.cell(ref)
-		u = tx.note(undoVersion, ref)
+		u = tx.addUndo(undoVersion, ref)
 		u.old, u.freeOld = *c, true
 		if c.live() {
 			n.Existed = true
 			c.attrInto(&n.Old)
 		}
-		s.end(ref, c, rev, true)
+		s.retireVersion(ref, c, rev, true)
 		if c.collection() {
 			c.version += s.collection(c.handle()).changes // the generation continues
 		}
-		if n.Old.Type != a.Type && s.typesBegin {
+		if n.Old.Type != a.Type && s.typeChangeRecreates {
 			c.createMain, c.createSub, c.version = rev.Main, rev.Sub, 0
 		}
 	}
-	s.rise(sp, c, rev, a)
+	s.nextVersion(sp, c, rev, a)
 	n.Ref, n.Key = Ref(ref), s.key(c)
 	return ref, c, u
 }
 
 // SetAttr makes a new version of a live key with the same value; a large value is not written again.
 func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
-	tx.takes(1, len(key))
+	tx.charge(1, len(key))
 	s := tx.s
 	sp := tx.space(ks)
 	ref := s.seek(sp, key)
@@ -149,15 +148,15 @@ func (tx *Tx) SetAttr(ks Keyspace, key []byte, a Attr) Item {
 	c := s.cell(ref)
 	rev, old := tx.Revision(), c.attr()
 	cold := tx.coldSmall(ref, c)
-	u := tx.note(undoVersion, ref)
+	u := tx.addUndo(undoVersion, ref)
 	u.old = *c
-	s.end(ref, c, rev, false)
-	s.rise(sp, c, rev, a)
+	s.retireVersion(ref, c, rev, false)
+	s.nextVersion(sp, c, rev, a)
 	if cold != nil {
 		s.setValue(c, cold, rev) // its row is not on disk yet
 		u.freeNew = true
 	}
-	tx.changedKey(ChangePut, ks, ref, c, old, a)
+	tx.addKeyChange(ChangePut, ks, ref, c, old, a)
 	tx.writePut(c, rev)
 	return s.item(ref, c)
 }
@@ -184,19 +183,19 @@ func (tx *Tx) Delete(ks Keyspace, key []byte) bool {
 	if ref == 0 || !tx.s.cell(ref).live() {
 		return false
 	}
-	tx.takes(1, len(key))
-	tx.bury(sp, ref, tx.s.cell(ref), false)
+	tx.charge(1, len(key))
+	tx.makeTombstone(sp, ref, tx.s.cell(ref), false)
 	return true
 }
 
-func (tx *Tx) bury(sp *space, ref uint32, c *cell, moved bool) {
+func (tx *Tx) makeTombstone(sp *space, ref uint32, c *cell, moved bool) {
 	s, rev := tx.s, tx.Revision()
-	u := tx.note(undoVersion, ref)
+	u := tx.addUndo(undoVersion, ref)
 	u.old, u.freeOld = *c, !moved
 	old := c.attr()
-	s.end(ref, c, rev, !moved)
-	s.bury(sp, ref, c, rev)
-	tx.changedKey(ChangeDelete, sp.id, ref, c, old, Attr{})
+	s.retireVersion(ref, c, rev, !moved)
+	s.makeTombstone(sp, ref, c, rev)
+	tx.addKeyChange(ChangeDelete, sp.id, ref, c, old, Attr{})
 	tx.writeTombstone(c, rev, moved)
 }
 
@@ -208,7 +207,7 @@ func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) 
 	if c == nil || !c.live() || from == to && string(key) == string(dest) {
 		panic(fmt.Sprintf("mvcc: move of key %q of keyspace %d to %q of %d", key, from, dest, to))
 	}
-	tx.takes(1, len(key))
+	tx.charge(1, len(key))
 	if !c.large() && !c.collection() {
 		value := tx.coldSmall(ref, c)
 		if value == nil {
@@ -217,18 +216,18 @@ func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) 
 				value = append(make([]byte, 0, tinyMax), value...)
 			}
 		}
-		tx.bury(tx.space(from), ref, c, false)
+		tx.makeTombstone(tx.space(from), ref, c, false)
 		tx.Put(to, dest, a, value)
 		return
 	}
 	field, length, cold := c.value, c.valueLen, c.flags&cellCold
-	tx.takes(1, len(dest))
+	tx.charge(1, len(dest))
 	changes := uint64(0)
 	if c.collection() {
 		changes = s.collection(c.handle()).changes
 	}
-	tx.bury(tx.space(from), ref, c, true)
-	_, c, _ = tx.next(to, dest, a)
+	tx.makeTombstone(tx.space(from), ref, c, true)
+	_, c, _ = tx.newVersion(to, dest, a)
 	c.value, c.valueLen = field, length
 	c.version -= changes // an item's version adds the changes of its elements, which this generation has not seen; c.version may wrap around
 	c.flags = c.flags&^cellCold | cold
@@ -239,22 +238,22 @@ func (tx *Tx) Move(from Keyspace, key []byte, to Keyspace, dest []byte, a Attr) 
 func (tx *Tx) Flush(db uint32) {
 	s := tx.s
 	old := tx.Keyspace(db)
-	if f := s.fork; f != nil {
+	if f := s.scratch; f != nil {
 		f.binds = append(f.binds, Write{Kind: WriteFlush, DB: db})
 	} else if sp := s.spaces[old]; sp == nil || sp.live == 0 {
 		return
 	}
-	if s.made == madeFirst-1 {
+	if s.flushSpaces == firstFlushSpace-1 {
 		panic("mvcc: out of keyspace numbers")
 	}
-	fresh := Keyspace(madeFirst + s.made)
-	s.made++
+	fresh := Keyspace(firstFlushSpace + s.flushSpaces)
+	s.flushSpaces++
 	tx.bind(db, fresh, old)
 }
 
 // FlushAll is Flush for every database.
 func (tx *Tx) FlushAll() {
-	if f := tx.s.fork; f != nil {
+	if f := tx.s.scratch; f != nil {
 		f.databases()
 	}
 	for _, b := range tx.View().Databases() {
@@ -267,7 +266,7 @@ func (tx *Tx) Swap(a, b uint32) {
 	if a == b {
 		return
 	}
-	if f := tx.s.fork; f != nil {
+	if f := tx.s.scratch; f != nil {
 		f.binds = append(f.binds, Write{Kind: WriteSwap, DB: a, Version: uint64(b)})
 	}
 	x, y := tx.Keyspace(a), tx.Keyspace(b)
@@ -277,15 +276,15 @@ func (tx *Tx) Swap(a, b uint32) {
 
 func (tx *Tx) bind(db uint32, ks, dropped Keyspace) {
 	rev := tx.Revision()
-	tx.note(undoBind, db).dropped = dropped
+	tx.addUndo(undoBind, db).dropped = dropped
 	tx.s.bind(db, ks, dropped, rev)
-	tx.change(ChangeBind, ks).Database = db
+	tx.addChange(ChangeBind, ks).Database = db
 	tx.writeBind(db, ks, dropped, rev)
 }
 
 // space returns the keyspace's keys for a change.
 func (tx *Tx) space(ks Keyspace) *space {
-	sp := tx.s.use(ks)
+	sp := tx.s.ensureSpace(ks)
 	if !sp.drop.IsZero() {
 		panic(fmt.Sprintf("mvcc: a change at %v in keyspace %d, which was dropped at %v", tx.Revision(), ks, sp.drop))
 	}
@@ -297,8 +296,8 @@ func (x *index) create(sp *space, hash uint64, key []byte) (uint32, *cell) {
 	ref, c := x.newCell(sp.id, key)
 	sp.table.insert(hash, ref)
 	sp.tree.insert(ref)
-	if f := x.fork; f != nil {
-		f.cells = append(f.cells, forkCell{ref: ref})
+	if f := x.scratch; f != nil {
+		f.cells = append(f.cells, scratchCell{ref: ref})
 	}
 	return ref, c
 }
@@ -306,11 +305,10 @@ func (x *index) create(sp *space, hash uint64, key []byte) (uint32, *cell) {
 // Changes returns the changes so far. They are valid until the transaction after Commit or Abort.
 func (tx *Tx) Changes() []Change { return tx.changes }
 
-// View returns a view of the present that includes the transaction's own changes.
+// View returns a view of the current state that includes the transaction's own changes.
 func (tx *Tx) View() View { return tx.s.View() }
 
-// Commit ends the transaction and hands its rows to the batch. It takes a revision only if there are changes; leases and compaction are
-// written, but are no changes.
+// Commit ends the transaction and passes its rows to the batch. It takes a revision only if there are changes; leases and compaction are written, but do not count as changes.
 func (tx *Tx) Commit() (main uint64, changed bool) {
 	s := tx.s
 	if len(tx.rows) > 0 {
@@ -322,7 +320,7 @@ func (tx *Tx) Commit() (main uint64, changed bool) {
 		return s.current, false
 	}
 	s.current++
-	s.milestones.pass(s.current, s.chain)
+	s.milestones.record(s.current, s.chain)
 	return s.current, true
 }
 

@@ -8,14 +8,12 @@ import (
 	"slices"
 )
 
-// View is the store as of the end of one revision, or as it is now. It is a small value without resources. Its methods need the store's RLock
-// (or the Tx), except Load.
+// View is the store as of the end of one revision, or as it is now. It is a small value that owns no resources. Its methods need the store's RLock (or the Tx), except Load.
 //
-// If the revision of a view is compacted while the view is in use, the view shows nothing any more. So a reader that releases the lock between
-// steps has to ask Err after each.
+// If a view's revision is compacted while the view is in use, the view becomes empty. So a reader that releases the lock between steps has to check Err after each step.
 type View struct {
 	s    *Store
-	main uint64 // latest stands for the present
+	main uint64 // latest means the current state
 }
 
 const latest = math.MaxUint64
@@ -43,8 +41,7 @@ func (v View) Err() error {
 	return nil
 }
 
-// Revision returns the main revision that the view shows. For a view of the present, it may be ahead of Store.Revision by the batch that is
-// being committed.
+// Revision returns the main revision that the view shows. For a view of the current state, it may be ahead of Store.Revision by the batch that is being committed.
 func (v View) Revision() uint64 { return min(v.main, v.s.current) }
 
 // Keyspace returns the keyspace to which the database is bound.
@@ -57,7 +54,7 @@ func (v View) Databases() []DatabaseBinding {
 		out = append(out, DatabaseBinding{db, v.Keyspace(db)})
 	}
 	for ks := range v.s.spaces {
-		if db := uint32(ks - 1); ks < DraftSpace && len(v.s.bound[db]) == 0 {
+		if db := uint32(ks - 1); ks < StagingSpace && len(v.s.bound[db]) == 0 {
 			out = append(out, DatabaseBinding{db, ks})
 		}
 	}
@@ -73,7 +70,7 @@ type Binding struct {
 
 // Bindings returns the database's binding at the end of main, which must not be below Compacted, and all later ones up to the view.
 func (v View) Bindings(db uint32, main uint64) []Binding {
-	out := []Binding{{Keyspace: original(db)}}
+	out := []Binding{{Keyspace: originalKeyspace(db)}}
 	for _, b := range v.s.bound[db] {
 		if b.from.Main > v.main {
 			break
@@ -103,7 +100,7 @@ func (v View) Lookup(ks Keyspace, key []byte) (Item, bool) {
 	}
 	ref := sp.table.find(&v.s.heap, v.s.hash.name(key), key)
 	if ref == 0 {
-		if ref = v.s.missed(sp, key); ref == 0 {
+		if ref = v.s.onMiss(sp, key); ref == 0 {
 			return Item{}, false
 		}
 	}
@@ -117,13 +114,13 @@ func (v View) see(ref uint32) (Item, bool) {
 		if !c.live() {
 			return Item{}, false
 		}
-		return v.itemNow(ref, c), true
+		return v.currentItem(ref, c), true
 	}
-	p := v.visiblePast(c)
+	p := v.visibleOldVersion(c)
 	if p == nil {
 		return Item{}, false
 	}
-	return v.itemThen(c, p), true
+	return v.oldItem(c, p), true
 }
 
 // visible reports whether the view sees a live version of the cell. It reads no disk.
@@ -132,22 +129,22 @@ func (v View) visible(ref uint32) bool {
 	if c.modMain <= v.main {
 		return c.live()
 	}
-	return v.visiblePast(c) != nil
+	return v.visibleOldVersion(c) != nil
 }
 
-func (v View) visiblePast(c *cell) *past {
-	ref := v.s.at(c, v.main)
+func (v View) visibleOldVersion(c *cell) *oldVersion {
+	ref := v.s.oldVersionAt(c, v.main)
 	if ref == 0 {
 		return nil
 	}
-	if p := v.s.past(ref); p.flags&pastAbsent == 0 {
+	if p := v.s.oldVersion(ref); p.flags&oldAbsent == 0 {
 		return p
 	}
 	return nil
 }
 
-// itemNow returns the item of the cell's own version. Its elements may have changed since the view.
-func (v View) itemNow(ref uint32, c *cell) Item {
+// currentItem returns the item of the cell's own version. Its elements may have changed since the view.
+func (v View) currentItem(ref uint32, c *cell) Item {
 	it := v.s.item(ref, c)
 	if it.coll != 0 && v.s.collection(it.coll).modMain > v.main {
 		it.Mod, it.Version = c.mod(), c.version
@@ -156,17 +153,17 @@ func (v View) itemNow(ref uint32, c *cell) Item {
 	return it
 }
 
-// itemThen returns the item of a superseded version.
-func (v View) itemThen(c *cell, p *past) Item {
-	it := v.s.pastItem(c, p.from())
-	if p.flags&pastHolds != 0 {
+// oldItem returns the item of a superseded version.
+func (v View) oldItem(c *cell, p *oldVersion) Item {
+	it := v.s.readOldItem(c, p.from())
+	if p.flags&oldIsCollection != 0 {
 		it = v.asOf(it, p.handle())
 	}
 	return it
 }
 
-// pastItem reads the record of a superseded version. The record must be in Pebble as long as a view can reach it.
-func (s *Store) pastItem(c *cell, rev Revision) Item {
+// readOldItem reads the record of a superseded version. The record must be in Pebble as long as a view can reach it.
+func (s *Store) readOldItem(c *cell, rev Revision) Item {
 	r, err := s.readRecord(rev)
 	if err == nil && (r.kind != kindPut || !bytes.Equal(r.key, s.key(c))) {
 		err = errors.New("it is of another key")
@@ -185,14 +182,14 @@ func (s *Store) pastItem(c *cell, rev Revision) Item {
 // store. ErrCompacted means that the row is gone: the key was changed meanwhile, and compaction passed the change. Then look the key up again.
 func (v View) Load(it Item) ([]byte, error) { return v.s.load(it) }
 
-// Len returns the number of live keys. For a view of the past it has to count them.
+// Len returns the number of live keys. For a historical view it has to count them.
 func (v View) Len(ks Keyspace) int {
 	sp := v.space(ks)
 	switch {
 	case sp == nil:
 		return 0
-	case v.s.fork != nil:
-		return v.s.fork.countKeys(sp)
+	case v.s.scratch != nil:
+		return v.s.scratch.countKeys(sp)
 	case v.main >= v.s.current:
 		return sp.live
 	}
@@ -212,7 +209,7 @@ func (v View) Ascend(ks Keyspace, from []byte, fn func(Item) bool) {
 	if sp == nil {
 		return
 	}
-	if f := v.s.fork; f != nil {
+	if f := v.s.scratch; f != nil {
 		f.walk(sp, false, from, 0, func(_ uint64, it Item) bool { return fn(it) })
 		return
 	}
@@ -225,15 +222,13 @@ func (v View) Ascend(ks Keyspace, from []byte, fn func(Item) bool) {
 // scanDeadMax limits how many tombstones, and keys that the view does not see, Scan passes for each item asked for.
 const scanDeadMax = 10
 
-// Scan calls fn with about count live keys from the cursor on, which is 0 at first. It returns the next cursor, or 0 at the end. The cursor is
-// a place in the order of names' hashes, so nothing has to be kept between calls. A key that exists during the whole scan is shown exactly
-// once, whatever else changes. Keys with equal hashes come together.
+// Scan calls fn with about count live keys from the cursor on, which is 0 at first. It returns the next cursor, or 0 at the end. The cursor is a position in the order of name hashes, so no state is needed between calls. A key that exists during the whole scan is returned exactly once, whatever else changes. Keys with equal hashes are returned together.
 func (v View) Scan(ks Keyspace, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
 		return 0
 	}
-	if v.s.fork != nil {
+	if v.s.scratch != nil {
 		return v.ScanReplicated(ks, cursor, count, fn)
 	}
 	shown, seen, last := 0, 0, uint64(0)
@@ -252,8 +247,7 @@ func (v View) Scan(ks Keyspace, cursor uint64, count int, fn func(Item)) (next u
 	return next
 }
 
-// ScanReplicated is Scan for commands that store what it shows: keys, order and cursor are the same on every replica, however many tombstones
-// that has. It passes over all tombstones in its way, which takes time.
+// ScanReplicated is Scan for commands that store its results: keys, order and cursor are the same on every replica, however many tombstones the replica has. It skips all tombstones in its way, which takes time.
 func (v View) ScanReplicated(ks Keyspace, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
@@ -284,7 +278,7 @@ func (v View) ScanReplicated(ks Keyspace, cursor uint64, count int, fn func(Item
 
 // ascendByHash calls fn with the live keys whose hash is at least from, until fn returns false.
 func (v View) ascendByHash(sp *space, from uint64, fn func(hash uint64, it Item) bool) {
-	if f := v.s.fork; f != nil {
+	if f := v.s.scratch; f != nil {
 		f.walk(sp, true, nil, from, fn)
 		return
 	}
@@ -294,14 +288,14 @@ func (v View) ascendByHash(sp *space, from uint64, fn func(hash uint64, it Item)
 	})
 }
 
-// randomTries limits how many tombstones Random may hit before it takes the next live key instead, and randomSteps how far it searches for
+// randomAttempts limits how many tombstones Random may hit before it takes the next live key instead, and randomSteps how far it searches for
 // that.
 const (
-	randomTries = 32
-	randomSteps = 1000
+	randomAttempts = 32
+	randomSteps    = 1000
 )
 
-// RandomCursor returns a place at which Scan may begin, chosen by seed.
+// RandomCursor returns a cursor at which Scan may begin, chosen by seed.
 func RandomCursor(seed uint64) uint64 { return seed >> (64 - hashBits) }
 
 // Random returns a live key chosen by seed, each with about the same chance. It returns false if there is none, or if it finds none among very
@@ -309,10 +303,10 @@ func RandomCursor(seed uint64) uint64 { return seed >> (64 - hashBits) }
 // follow from it.
 func (v View) Random(ks Keyspace, seed uint64) (it Item, ok bool) {
 	sp := v.space(ks)
-	if sp == nil || v.s.fork != nil { // a fork has only some of the keys
+	if sp == nil || v.s.scratch != nil { // a scratch store has only some of the keys
 		return Item{}, false
 	}
-	for range randomTries {
+	for range randomAttempts {
 		ref := sp.table.pick(seed)
 		if ref == 0 {
 			return Item{}, false
@@ -348,8 +342,8 @@ func (v View) HadElements(ks Keyspace, key []byte, from uint64, max int) (had bo
 	if c.modMain <= from && c.collection() {
 		return true, 0
 	}
-	v.s.eachPast(c, EndOf(min(from, c.modMain)), func(p *past) bool {
-		had = p.flags&pastHolds != 0
+	v.s.eachOldVersion(c, EndOf(min(from, c.modMain)), func(p *oldVersion) bool {
+		had = p.flags&oldIsCollection != 0
 		max--
 		if max <= 0 && p.fromMain < from { // all versions of one revision are looked at together
 			next = p.fromMain
@@ -359,7 +353,7 @@ func (v View) HadElements(ks Keyspace, key []byte, from uint64, max int) (had bo
 	return had, next
 }
 
-func (s *Store) versionNow(ref uint32, c *cell) Version {
+func (s *Store) currentVersion(ref uint32, c *cell) Version {
 	if c.live() {
 		it := s.item(ref, c)
 		it.Mod, it.Version = c.mod(), c.version // of the key itself, since elements have a history of their own
@@ -368,12 +362,12 @@ func (s *Store) versionNow(ref uint32, c *cell) Version {
 	return Version{Item{Key: s.key(c), Mod: c.mod()}, true}
 }
 
-func (s *Store) versionThen(c *cell, p *past) Version {
-	if p.flags&pastAbsent != 0 {
+func (s *Store) versionOfOld(c *cell, p *oldVersion) Version {
+	if p.flags&oldAbsent != 0 {
 		return Version{Item{Key: s.key(c), Mod: p.from()}, true}
 	}
-	it := s.pastItem(c, p.from())
-	if p.flags&pastHolds != 0 {
+	it := s.readOldItem(c, p.from())
+	if p.flags&oldIsCollection != 0 {
 		it.coll = p.handle()
 	}
 	return Version{Item: it}

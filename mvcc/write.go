@@ -13,31 +13,31 @@ type row struct {
 	kind     byte // as in the row's key; rowDropLease for the deletion of a lease
 	rev      Revision
 	of       Revision // p: the v row that it changes
-	id       uint64   // of a lease; v: the number in Tx.keptRows of the value as it was written, 0 if it was not changed since
+	id       uint64   // of a lease; v: the number in Tx.savedRows of the value as it was written, 0 if it was not changed since
 	from, to int
 	value    uint64 // v: the slot of the value, which Commit frees last
 	length   int    // v: of the value; m: of the name, which precedes the value in buf
 }
 
-// Kinds of rows that delete one.
+// Kinds of rows that represent deletions.
 const (
 	rowDropLease = 'L'
 	rowDropMeta  = 'M'
 )
 
-// rowApart is the kind of an r row that lies in Tx.keptRows with its key, and not in tx.buf.
-const rowApart = 'R'
+// rowSeparate is the kind of an r row that is stored with its key in Tx.savedRows, rather than in tx.buf.
+const rowSeparate = 'R'
 
-// chainRoom is how many bytes at the start of tx.buf are reserved for the chain hash. After them come the keys of r rows, each with its
+// chainHashBytes is how many bytes at the start of tx.buf are reserved for the chain hash. After them come the keys of r rows, each with its
 // record. So if there are no other rows, everything that the next chain hash covers is in one piece.
-const chainRoom = 8
+const chainHashBytes = 8
 
-// rowRoom is enough for most rows of elements in tx.buf.
-const rowRoom = 128
+// rowSlack is enough for most rows of elements in tx.buf.
+const rowSlack = 128
 
-// beginRow writes the key of an r row and returns the place at which its record begins.
+// beginRow writes the key of an r row and returns the offset at which its record begins.
 func (tx *Tx) beginRow(rev Revision) int {
-	tx.buf = appendRowKey(roomFor(tx.buf, rowRoom), 'r', rev)
+	tx.buf = appendRowKey(ensureCapacity(tx.buf, rowSlack), 'r', rev)
 	return len(tx.buf)
 }
 
@@ -48,33 +48,32 @@ func (tx *Tx) addRow(rev Revision, from int) {
 	r.kind, r.rev.Main, r.rev.Sub, r.from, r.to = 'r', rev.Main, rev.Sub, from, len(tx.buf)
 }
 
-// apart reports whether so many bytes get memory of their own, in place of being appended to a buffer. A buffer that grows to a hundred
-// megabytes takes several times as much, with its earlier copies.
-func apart(buf []byte, bytes int) bool { return bytes >= 1<<10 && len(buf)+bytes > 1<<20 }
+// needsOwnBuffer reports whether that many bytes should be allocated separately, instead of being appended to buf. A buffer that grows to a hundred megabytes uses several times as much, counting its earlier copies.
+func needsOwnBuffer(buf []byte, bytes int) bool { return bytes >= 1<<10 && len(buf)+bytes > 1<<20 }
 
-func (tx *Tx) addRowApart(rev Revision, keyAndRecord []byte) {
-	tx.keptRows = append(tx.keptRows, keyAndRecord)
-	tx.rows = append(roomFor(tx.rows, 1), row{kind: rowApart, rev: rev, id: uint64(len(tx.keptRows))})
+func (tx *Tx) addSeparateRow(rev Revision, keyAndRecord []byte) {
+	tx.savedRows = append(tx.savedRows, keyAndRecord)
+	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: rowSeparate, rev: rev, id: uint64(len(tx.savedRows))})
 }
 
-// writePut notes the row of the cell's present version. It writes the record now, since the cell may change again before Commit.
+// writePut adds the row of the cell's current version. It encodes the record now, since the cell may change again before Commit.
 func (tx *Tx) writePut(c *cell, rev Revision) {
 	if tx.version != 0 {
 		tx.setVersion(c)
 	}
-	if tx.s.fork != nil && !c.large() { // a fork has no disk
+	if tx.s.scratch != nil && !c.large() { // a scratch store has no disk
 		return
 	}
 	from := tx.beginRow(rev)
 	tx.buf = tx.s.appendPut(tx.buf, c)
 	tx.addRow(rev, from)
 	if c.large() && tx.s.valueRow(c) == rev {
-		tx.rows = append(roomFor(tx.rows, 1), row{kind: 'v', rev: rev, value: c.value, length: int(c.valueLen)})
+		tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: 'v', rev: rev, value: c.value, length: int(c.valueLen)})
 	}
 }
 
 func (tx *Tx) writeTombstone(c *cell, rev Revision, moved bool) {
-	if tx.s.fork != nil {
+	if tx.s.scratch != nil {
 		return
 	}
 	from := tx.beginRow(rev)
@@ -92,12 +91,12 @@ func (tx *Tx) writeBind(db uint32, ks, dropped Keyspace, rev Revision) {
 func (tx *Tx) PutLease(id uint64, b []byte) {
 	from := len(tx.buf)
 	tx.buf = append(tx.buf, b...)
-	tx.rows = append(roomFor(tx.rows, 1), row{kind: 'l', id: id, from: from, to: len(tx.buf)})
+	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: 'l', id: id, from: from, to: len(tx.buf)})
 }
 
 // DeleteLease removes the l row of a shared lease.
 func (tx *Tx) DeleteLease(id uint64) {
-	tx.rows = append(roomFor(tx.rows, 1), row{kind: rowDropLease, id: id})
+	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: rowDropLease, id: id})
 }
 
 // PutMeta writes an m row like Batch.SetMeta, but as a part of the transaction, so the chain hash covers it. It copies both.
@@ -105,7 +104,7 @@ func (tx *Tx) PutMeta(name string, value []byte) {
 	checkMeta(name)
 	from := len(tx.buf)
 	tx.buf = append(append(tx.buf, name...), value...)
-	tx.rows = append(roomFor(tx.rows, 1), row{kind: 'm', from: from, to: len(tx.buf), length: len(name)})
+	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: 'm', from: from, to: len(tx.buf), length: len(name)})
 }
 
 // DeleteMeta removes an m row.
@@ -113,7 +112,7 @@ func (tx *Tx) DeleteMeta(name string) {
 	checkMeta(name)
 	from := len(tx.buf)
 	tx.buf = append(tx.buf, name...)
-	tx.rows = append(roomFor(tx.rows, 1), row{kind: rowDropMeta, from: from, to: len(tx.buf), length: len(name)})
+	tx.rows = append(ensureCapacity(tx.rows, 1), row{kind: rowDropMeta, from: from, to: len(tx.buf), length: len(name)})
 }
 
 // write hands the rows to the batch and adds them to the chain hash.
@@ -126,7 +125,7 @@ func (tx *Tx) write() {
 	}
 	for i := range tx.rows {
 		r := &tx.rows[i]
-		tx.b.gather(r.rev, tx.buf[r.from:r.to])
+		tx.b.addRecord(r.rev, tx.buf[r.from:r.to])
 	}
 	binary.BigEndian.PutUint64(tx.buf, tx.s.chain)
 	tx.s.chain = xxhash.Sum64(tx.buf)
@@ -162,10 +161,10 @@ func (tx *Tx) writeMixed() {
 				tx.b.DropMeta(string(text))
 			}
 			continue
-		case rowApart:
-			tx.digest.Write(tx.keptRows[r.id-1])
-			tx.b.gather(r.rev, tx.keptRows[r.id-1][rowKeyLen:])
-			tx.keptRows[r.id-1] = nil
+		case rowSeparate:
+			tx.digest.Write(tx.savedRows[r.id-1])
+			tx.b.addRecord(r.rev, tx.savedRows[r.id-1][rowKeyLen:])
+			tx.savedRows[r.id-1] = nil
 			continue
 		case 'p':
 			op := b.SetDeferred(patchKeyLen, r.to-r.from)
@@ -187,12 +186,12 @@ func (tx *Tx) writeMixed() {
 		}
 		if r.kind == 'r' {
 			tx.digest.Write(tx.buf[r.from-rowKeyLen : r.to]) // with its key, and without its chunk, which differs between replicas
-			tx.b.gather(r.rev, tx.buf[r.from:r.to])
+			tx.b.addRecord(r.rev, tx.buf[r.from:r.to])
 			continue
 		}
 		value := s.values.Bytes(slab.Ref(r.value), largePrefix+r.length)[largePrefix:]
 		if r.id != 0 {
-			value = tx.keptRows[r.id-1]
+			value = tx.savedRows[r.id-1]
 		}
 		op := tx.b.newRow('v', r.rev, len(value))
 		copy(op.Value, value)

@@ -5,13 +5,13 @@ import (
 	"math"
 )
 
-// FileLimits bound the memory that reading a file takes. A key is in memory as a whole before the visitor gets it. A limit of 0 is none.
+// FileLimits bound the memory that reading a file takes. A key is loaded completely before the visitor gets it. A limit of 0 means no limit.
 type FileLimits struct {
 	String uint64 // bytes of one string, after decompression
-	Key    uint64 // bytes of one key with all its elements, as they lie in memory
+	Key    uint64 // bytes of memory for one key with all its elements
 }
 
-// elementBytes is about what an element takes in memory beside its text.
+// elementBytes is the approximate memory overhead of an element.
 const elementBytes = 64
 
 // budget counts the memory of the key that is being read. The zero value has no limits.

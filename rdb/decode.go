@@ -17,10 +17,9 @@ const deadlineMax = 1<<48 - 1
 // Decode reads a payload of DUMP. RESTORE answers ErrVersion and ErrChecksum with one text, and all other errors with another.
 func Decode(payload []byte) (*Value, error) { return DecodeUpTo(VersionMax, payload, math.MaxUint64) }
 
-// DecodeUpTo is Decode with limits. It accepts versions of the format up to newest, and compressed strings may expand to most bytes together. Without
-// such a limit they can expand to 88 times the length of the payload.
-func DecodeUpTo(newest int, payload []byte, most uint64) (*Value, error) {
-	return DecodeWithin(Limits{newest, most, math.MaxUint64}, payload)
+// DecodeUpTo is Decode with limits. It accepts format versions up to newest, and compressed strings may expand to expandedMax bytes in total. Without such a limit they can expand to 88 times the length of the payload.
+func DecodeUpTo(newest int, payload []byte, expandedMax uint64) (*Value, error) {
+	return DecodeWithin(Limits{newest, expandedMax, math.MaxUint64}, payload)
 }
 
 // Limits bound a payload. One that exceeds Expanded or Items gives an error that is both ErrLimit and ErrCorrupt.
@@ -30,7 +29,7 @@ type Limits struct {
 	Items    uint64 // elements of a collection
 }
 
-// ErrLimit: a payload exceeds its Limits.
+// ErrLimit means that a payload exceeds its Limits.
 var ErrLimit = fmt.Errorf("%w: it is larger than it may be", ErrCorrupt)
 
 // DecodeWithin is Decode of a payload within limits.
@@ -51,7 +50,7 @@ func DecodeWithin(limits Limits, payload []byte) (*Value, error) {
 
 // decodeBody reads a payload without its footer.
 func decodeBody(version int, body []byte, limits Limits) (*Value, error) {
-	s := &source{b: body, expands: limits.Expanded, items: limits.Items}
+	s := &source{b: body, expandBytesLeft: limits.Expanded, itemsLeft: limits.Items}
 	k, err := s.byte()
 	if err != nil {
 		return nil, err
@@ -88,7 +87,7 @@ func readValue(s *source, k kind) (v *Value, err error) {
 	case kindHash, kindZipmap, kindHashZiplist, kindHashListpack:
 		v.Type = Hash
 		v.Hash, err = readHash(s, k)
-	case kindHashTTL, kindHashTTLDraft, kindHashPackTTL, kindHashPackDraft:
+	case kindHashTTL, kindHashTTLPreGA, kindHashPackTTL, kindHashPackPreGA:
 		v.Type = Hash
 		v.Hash, err = readHashTTL(s, k)
 	case kindStream, kindStream2, kindStream3, kindStream4, kindStream5:
@@ -102,7 +101,7 @@ func readValue(s *source, k kind) (v *Value, err error) {
 		err = corrupt("no value is of the kind %d", k)
 	}
 	switch k {
-	case kindIntset, kindSetListpack, kindZSetZiplist, kindZSetListpack, kindHashZiplist, kindHashListpack: // a zipmap does not say it: its size decides
+	case kindIntset, kindSetListpack, kindZSetZiplist, kindZSetListpack, kindHashZiplist, kindHashListpack: // not a zipmap: its size decides the form
 		v.Form = Packed
 	}
 	if err != nil {
@@ -111,9 +110,9 @@ func readValue(s *source, k kind) (v *Value, err error) {
 	return v, nil
 }
 
-// readStrings reads n strings. It makes room in proportion to the bytes left, not to n.
+// readStrings reads n strings. It preallocates in proportion to the remaining bytes, not to n.
 func readStrings(s *source, n uint64) ([][]byte, error) {
-	out := make([][]byte, 0, s.room(n, 1))
+	out := make([][]byte, 0, s.safeCapacity(n, 1))
 	for range n {
 		b, err := s.string()
 		if err != nil {
@@ -134,11 +133,11 @@ func readPacked(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([][]
 	if err != nil {
 		return nil, err
 	}
-	if uint64(len(b)/packedItemBytes) > s.items {
+	if uint64(len(b)/packedItemBytes) > s.itemsLeft {
 		return nil, ErrLimit
 	}
 	out, err := unpack(b, &s.budget)
-	if s.items -= min(s.items, uint64(len(out))); s.items == 0 && len(out) > 0 {
+	if s.itemsLeft -= min(s.itemsLeft, uint64(len(out))); s.itemsLeft == 0 && len(out) > 0 {
 		return nil, ErrLimit
 	}
 	if err == nil && len(out) == 0 {
@@ -207,16 +206,15 @@ func readSet(s *source, k kind) (out [][]byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return out, distinct(len(out), func(i int) []byte { return out[i] })
+	return out, checkDistinct(len(out), func(i int) []byte { return out[i] })
 }
 
-// distinctFew is the largest number of names that are compared with each other. For so few this is quicker than a map, which would cost more than the
-// rest of decoding.
-const distinctFew = 16
+// distinctPairwiseMax is the largest number of names that are compared pairwise. For so few this is faster than a map, which would cost more than the rest of decoding.
+const distinctPairwiseMax = 16
 
-// distinct checks that no two of n names are equal.
-func distinct(n int, name func(i int) []byte) error {
-	if n <= distinctFew {
+// checkDistinct checks that no two of n names are equal.
+func checkDistinct(n int, name func(i int) []byte) error {
+	if n <= distinctPairwiseMax {
 		for i := range n {
 			for j := range i {
 				if bytes.Equal(name(i), name(j)) {
@@ -265,49 +263,48 @@ func readHash(s *source, k kind) ([]Field, error) {
 	for i := range out {
 		out[i] = Field{Name: all[2*i], Value: all[2*i+1]}
 	}
-	return out, distinctFields(out)
+	return out, checkDistinctFields(out)
 }
 
-func distinctFields(fields []Field) error {
-	return distinct(len(fields), func(i int) []byte { return fields[i].Name })
+func checkDistinctFields(fields []Field) error {
+	return checkDistinct(len(fields), func(i int) []byte { return fields[i].Name })
 }
 
-// readHashTTL reads a hash whose fields have deadlines. Except in drafts of the format, the earliest deadline comes first. The deadlines in a
-// listpack are absolute; in the other encoding they are relative to the earliest one.
+// readHashTTL reads a hash whose fields have deadlines. Except in release candidates of the format, the earliest deadline comes first. The deadlines in a listpack are absolute; in the other encoding they are relative to the earliest one.
 func readHashTTL(s *source, k kind) (out []Field, err error) {
-	var least uint64
+	var earliest uint64
 	if k == kindHashTTL || k == kindHashPackTTL {
-		if least, err = s.fixed(); err != nil {
+		if earliest, err = s.fixed(); err != nil {
 			return nil, err
 		}
-		if least > deadlineMax+1 {
-			return nil, corrupt("a field ends at %d", least)
+		if earliest > deadlineMax+1 {
+			return nil, corrupt("a field ends at %d", earliest)
 		}
 	}
-	if k == kindHashPackTTL || k == kindHashPackDraft {
+	if k == kindHashPackTTL || k == kindHashPackPreGA {
 		out, err = readHashPackTTL(s)
 	} else {
-		out, err = readHashFieldsTTL(s, k, least)
+		out, err = readHashFieldsTTL(s, k, earliest)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return out, distinctFields(out)
+	return out, checkDistinctFields(out)
 }
 
-func readHashFieldsTTL(s *source, k kind, least uint64) ([]Field, error) {
+func readHashFieldsTTL(s *source, k kind, earliest uint64) ([]Field, error) {
 	n, err := s.count()
 	if err != nil {
 		return nil, err
 	}
-	out := make([]Field, 0, s.room(n, 3))
+	out := make([]Field, 0, s.safeCapacity(n, 3))
 	for range n {
 		deadline, err := s.length()
 		if err != nil {
 			return nil, err
 		}
 		if k == kindHashTTL && deadline != 0 && deadline <= deadlineMax {
-			deadline += least - 1
+			deadline += earliest - 1
 		}
 		if deadline > deadlineMax {
 			return nil, corrupt("a field ends at %d", deadline)
@@ -344,7 +341,7 @@ func readHashPackTTL(s *source) ([]Field, error) {
 	return out, nil
 }
 
-// readValkey reads a type that only Valkey writes: a hash with a deadline behind each field, where -1 means none.
+// readValkey reads a type that only Valkey writes: a hash with a deadline after each field, where -1 means none.
 func readValkey(s *source, k kind) (*Value, error) {
 	if k != kindHashValkey {
 		return nil, corrupt("no value of Valkey is of the kind %d", k)
@@ -353,7 +350,7 @@ func readValkey(s *source, k kind) (*Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	fields := make([]Field, 0, s.room(n, 10))
+	fields := make([]Field, 0, s.safeCapacity(n, 10))
 	for range n {
 		pair, err := readStrings(s, 2)
 		if err != nil {
@@ -371,7 +368,7 @@ func readValkey(s *source, k kind) (*Value, error) {
 		}
 		fields = append(fields, Field{Name: pair[0], Value: pair[1], Deadline: int64(deadline)})
 	}
-	return &Value{Type: Hash, Hash: fields}, distinctFields(fields)
+	return &Value{Type: Hash, Hash: fields}, checkDistinctFields(fields)
 }
 
 func readZSet(s *source, k kind) (out []Member, err error) {
@@ -389,7 +386,7 @@ func readZSet(s *source, k kind) (out []Member, err error) {
 	slices.SortFunc(out, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.Score, b.Score), bytes.Compare(a.Name, b.Name))
 	})
-	return out, distinct(len(out), func(i int) []byte { return out[i].Name })
+	return out, checkDistinct(len(out), func(i int) []byte { return out[i].Name })
 }
 
 func readZSetPack(s *source, unpack func([]byte, *budget) ([][]byte, error)) ([]Member, error) {
@@ -416,7 +413,7 @@ func readZSetPlain(s *source, k kind) ([]Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]Member, 0, s.room(n, 2))
+	out := make([]Member, 0, s.safeCapacity(n, 2))
 	for range n {
 		name, err := s.string()
 		if err != nil {
@@ -433,9 +430,9 @@ func readZSetPlain(s *source, k kind) ([]Member, error) {
 
 // Values of the byte that otherwise holds the length of a score's text.
 const (
-	scoreNaN  = 253
-	scoreInf  = 254
-	scoreLess = 255 // negative infinity
+	scoreNaN    = 253
+	scoreInf    = 254
+	scoreNegInf = 255
 )
 
 func readScore(s *source, k kind) (float64, error) {
@@ -456,7 +453,7 @@ func readScore(s *source, k kind) (float64, error) {
 		return 0, corrupt("a score is not a number")
 	case scoreInf:
 		return math.Inf(1), nil
-	case scoreLess:
+	case scoreNegInf:
 		return math.Inf(-1), nil
 	}
 	b, err := s.take(uint64(n))

@@ -73,7 +73,7 @@ func readStream(s *source, k kind) (*StreamValue, error) {
 		}
 	}
 	slices.SortFunc(out.Groups, func(a, b Group) int { return bytes.Compare(a.Name, b.Name) })
-	return out, distinct(len(out.Groups), func(i int) []byte { return out.Groups[i].Name })
+	return out, checkDistinct(len(out.Groups), func(i int) []byte { return out.Groups[i].Name })
 }
 
 func readStreamCounters(s *source, k kind, out *StreamValue) (err error) {
@@ -98,8 +98,8 @@ func readStreamCounters(s *source, k kind, out *StreamValue) (err error) {
 type nodeReader struct {
 	packReader
 	id     StreamID
-	fields [][]byte // of the first entry
-	room   *budget
+	fields [][]byte // field names of the first entry
+	mem    *budget
 }
 
 // int reads a number.
@@ -127,7 +127,7 @@ func (r *nodeReader) size() (int, error) {
 func (r *nodeReader) text() ([]byte, error) {
 	it, err := r.next()
 	if err == nil {
-		err = r.room.spend(elementBytes)
+		err = r.mem.spend(elementBytes)
 	}
 	return it.bytes(), err
 }
@@ -149,7 +149,7 @@ func readStreamNode(s *source, out *StreamValue) error {
 	if err != nil {
 		return err
 	}
-	r := nodeReader{packReader: pack, id: parseID(key), room: &s.budget}
+	r := nodeReader{packReader: pack, id: parseID(key), mem: &s.budget}
 	live, deleted, err := r.head()
 	if err != nil {
 		return err
@@ -178,7 +178,7 @@ func readStreamNode(s *source, out *StreamValue) error {
 	return r.close()
 }
 
-// head reads the part in front of the entries.
+// head reads the node's header, which precedes the entries.
 func (r *nodeReader) head() (live, deleted int64, err error) {
 	if live, err = r.int(); err != nil {
 		return 0, 0, err
@@ -205,7 +205,7 @@ func (r *nodeReader) head() (live, deleted int64, err error) {
 }
 
 func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
-	begin := r.counted
+	begin := r.itemsRead
 	flags, err := r.int()
 	if err != nil {
 		return Entry{}, false, err
@@ -230,7 +230,7 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 		var name, value []byte
 		if same {
 			name = r.fields[i]
-			err = r.room.spend(uint64(len(name))) // shared here, but an encoder may repeat it
+			err = r.mem.spend(uint64(len(name))) // shared here, but an encoder may repeat it
 		} else {
 			name, err = r.text()
 		}
@@ -242,7 +242,7 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 		}
 		e.Pairs = append(e.Pairs, name, value)
 	}
-	want := int64(r.counted - begin)
+	want := int64(r.itemsRead - begin)
 	items, err := r.int()
 	if err == nil && items != want {
 		err = corrupt("an entry of a stream has %d items and says %d", want, items)
@@ -250,7 +250,7 @@ func (r *nodeReader) entry() (e Entry, deleted bool, err error) {
 	return e, flags&entryDeleted != 0, err
 }
 
-// pendingBytesMin is the least size of an entry in a group's list of pending entries.
+// pendingBytesMin is the minimum size of an entry in a group's list of pending entries.
 const pendingBytesMin = streamIDBytes + 8 + 1
 
 func readGroup(s *source, k kind, stream *StreamValue) (g Group, err error) {
@@ -273,7 +273,7 @@ func readGroup(s *source, k kind, stream *StreamValue) (g Group, err error) {
 	if err != nil {
 		return Group{}, err
 	}
-	g.Pending = make([]Pending, 0, s.room(n, pendingBytesMin))
+	g.Pending = make([]Pending, 0, s.safeCapacity(n, pendingBytesMin))
 	for range n {
 		p := Pending{Consumer: -1}
 		if p.ID, err = s.rawID(); err != nil {
@@ -337,7 +337,7 @@ func readConsumers(s *source, k kind, g *Group) error {
 		}
 	}
 	sortConsumers(g)
-	return distinct(len(g.Consumers), func(i int) []byte { return g.Consumers[i].Name })
+	return checkDistinct(len(g.Consumers), func(i int) []byte { return g.Consumers[i].Name })
 }
 
 // readReleased reads the pending IDs that have no consumer, and gives them to one with an empty name.
@@ -379,18 +379,17 @@ func sortConsumers(g *Group) {
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return bytes.Compare(g.Consumers[a].Name, g.Consumers[b].Name) })
-	sorted, place := make([]Consumer, len(order)), make([]int, len(order))
+	sorted, newIndex := make([]Consumer, len(order)), make([]int, len(order))
 	for at, old := range order {
-		sorted[at], place[old] = g.Consumers[old], at
+		sorted[at], newIndex[old] = g.Consumers[old], at
 	}
 	g.Consumers = sorted
 	for i := range g.Pending {
-		g.Pending[i].Consumer = place[g.Pending[i].Consumer]
+		g.Pending[i].Consumer = newIndex[g.Pending[i].Consumer]
 	}
 }
 
-// estimateRead returns how many entries a group has read up to its last ID, or -1 if that cannot be known. Dumps from before Redis 7.0 hold neither
-// this number nor that of the deleted entries, so the estimate takes it that none were deleted.
+// estimateRead returns how many entries a group has read up to its last ID, or -1 if that cannot be known. Dumps from before Redis 7.0 hold neither this number nor that of the deleted entries, so the estimate assumes that none were deleted.
 func estimateRead(s *StreamValue, last StreamID) int64 {
 	switch {
 	case s.Added == 0:

@@ -18,7 +18,7 @@ const (
 	listPlainMin     = 1 << 30 // an element of this size or more has a plain node of its own, without a listpack
 )
 
-// listItemHead is what Redis adds to an element's bytes when it checks whether a node has room.
+// listItemHead is the overhead that Redis adds to an element's size when it checks whether the element fits into a node.
 const listItemHead = 8
 
 // Containers of a node of a quicklist.
@@ -38,8 +38,7 @@ const footerBytes = 2 + 8
 // Value.
 func AppendDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encoder{}) }
 
-// Dumper keeps the table of the compression from one payload to the next. Making it takes far longer than a short payload. The zero value is
-// ready for use, by one goroutine at a time.
+// Dumper reuses the compression table across payloads, because allocating it takes far longer than encoding a short payload. The zero value is ready for use, by one goroutine at a time.
 type Dumper struct{ lzf lzf }
 
 // Append is AppendDump.
@@ -61,14 +60,14 @@ func appendDump(dst []byte, v *Value, e *encoder) []byte {
 	version := uint16(Version)
 	if kindOf(v) == kindHashTTL {
 		version = VersionFields
-	} else if e.keepsOnce(v.Stream) {
+	} else if e.writesOnce(v.Stream) {
 		e.dst[start], version = byte(kindStream4), versionOnce
 	}
 	dst = binary.LittleEndian.AppendUint16(e.dst, version)
 	return binary.LittleEndian.AppendUint64(dst, checksum(0, dst[start:]))
 }
 
-// encoder appends values to dst. Its other fields are buffers that it uses again.
+// encoder appends values to dst. Its other fields are reusable buffers.
 type encoder struct {
 	dst  []byte
 	pack packWriter
@@ -226,7 +225,7 @@ func (e *encoder) string(s []byte) {
 			for !fits(v, 1<<log) {
 				log++
 			}
-			e.dst = appendLittle(append(e.dst, 0xc0|byte(log)), v, 1<<log)
+			e.dst = appendLittleEndian(append(e.dst, 0xc0|byte(log)), v, 1<<log)
 			return
 		}
 	}
@@ -266,7 +265,7 @@ func (e *encoder) list(list [][]byte) {
 	e.dst = append(e.dst, e.node...)
 }
 
-// listNode appends the node that begins with an element, and returns the first element behind it.
+// listNode appends the node that starts at the element from, and returns the index of the first element after the node.
 func (e *encoder) listNode(list [][]byte, from int) (next int) {
 	if len(list[from]) >= listPlainMin {
 		e.length(nodePlain)
@@ -279,7 +278,7 @@ func (e *encoder) listNode(list [][]byte, from int) (next int) {
 	return next
 }
 
-// packNode fills pack with the elements of the node that begins with an element, and returns the first element behind it.
+// packNode fills pack with the elements of the node that starts at from, and returns the index of the first element after the node.
 func (e *encoder) packNode(list [][]byte, from int) (next int) {
 	e.pack.reset()
 	for next = from; ; {
@@ -295,19 +294,19 @@ func (e *encoder) packNode(list [][]byte, from int) (next int) {
 
 // hashTTL appends the earliest deadline, then the fields. Their deadlines count from one millisecond before the earliest; 0 means none.
 func (e *encoder) hashTTL(fields []Field) {
-	least := int64(math.MaxInt64)
+	earliest := int64(math.MaxInt64)
 	for _, f := range fields {
 		if f.Deadline != 0 {
-			least = min(least, f.Deadline)
+			earliest = min(earliest, f.Deadline)
 		}
 	}
-	e.fixed(uint64(least))
+	e.fixed(uint64(earliest))
 	e.length(uint64(len(fields)))
 	for _, f := range fields {
 		if f.Deadline == 0 {
 			e.length(0)
 		} else {
-			e.length(uint64(f.Deadline - least + 1))
+			e.length(uint64(f.Deadline - earliest + 1))
 		}
 		e.string(f.Name)
 		e.string(f.Value)
@@ -317,13 +316,13 @@ func (e *encoder) hashTTL(fields []Field) {
 
 func (e *encoder) zsetPack(members []Member) {
 	e.pack.reset()
-	var room [32]byte
+	var buf [32]byte
 	for _, m := range members {
 		e.pack.add(m.Name)
 		if whole := int64(m.Score); math.Abs(m.Score) <= 1<<62 && float64(whole) == m.Score {
 			e.pack.addInt(whole)
 		} else {
-			e.pack.add(appendScore(room[:0], m.Score))
+			e.pack.add(appendScore(buf[:0], m.Score))
 		}
 	}
 	e.string(e.pack.finish())

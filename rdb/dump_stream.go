@@ -17,7 +17,7 @@ const (
 	entrySameFields = 1 << 1 // the fields are those in the node's head, and are not repeated
 )
 
-// entryHead is how many items an entry has beside its fields and values: flags, and both halves of the ID.
+// entryHead is the number of items that an entry has in addition to its fields and values: flags, and both halves of the ID.
 const entryHead = 3
 
 // streamIDBytes is the length of an ID as the key of a node and in a list of pending entries: both halves in big endian.
@@ -46,9 +46,9 @@ func (e *encoder) stream(s *StreamValue) {
 	e.length(s.Added)
 	e.length(uint64(len(s.Groups)))
 	for i := range s.Groups {
-		e.group(&s.Groups[i], e.keepsOnce(s))
+		e.group(&s.Groups[i], e.writesOnce(s))
 	}
-	if e.keepsOnce(s) {
+	if e.writesOnce(s) {
 		e.once(s.Once)
 	}
 }

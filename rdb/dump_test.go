@@ -53,7 +53,7 @@ func TestAgainstRedis(t *testing.T) {
 				if !same(decoded, v, false) {
 					t.Fatalf("seed %d: Redis' dump has\n%s, want\n%s", seed, plain(decoded, false), plain(v, false))
 				}
-				encoding, digest := server.held("theirs")
+				encoding, digest := server.encodingAndDigest("theirs")
 				if got, gotDigest := server.restored("ours", ours); got != encoding || gotDigest != digest {
 					t.Fatalf("seed %d: restored as %s %s, want %s %s", seed, got, gotDigest, encoding, digest)
 				}
@@ -134,8 +134,8 @@ func TestDumper(t *testing.T) {
 			t.Fatalf("%s gives %q, want %q", v.String, got, want)
 		}
 	}
-	if kept, fresh := testing.AllocsPerRun(5, func() { d.Append(nil, v) }), testing.AllocsPerRun(5, func() { AppendDump(nil, v) }); kept >= fresh {
-		t.Errorf("%v allocations, and %v without a Dumper", kept, fresh)
+	if reused, fresh := testing.AllocsPerRun(5, func() { d.Append(nil, v) }), testing.AllocsPerRun(5, func() { AppendDump(nil, v) }); reused >= fresh {
+		t.Errorf("%v allocations, and %v without a Dumper", reused, fresh)
 	}
 }
 

@@ -19,16 +19,16 @@ const (
 // versionChecksum is the first version of the format whose files end in a checksum.
 const versionChecksum = 5
 
-// Codes that stand in the place of a key's type.
+// Opcodes, which appear instead of a key's type.
 const (
-	opEnterprise   kind = 107 // of Redis Enterprise: a number that means nothing elsewhere
+	opEnterprise   kind = 107 // Redis Enterprise: a number that means nothing elsewhere
 	opEnterprise2  kind = 121 // the same
-	opVendor       kind = 243 // Redis 8.6: what modules note about the next key. Valkey 9: slots that the node is importing
+	opVendor       kind = 243 // Redis 8.6: module metadata for the next key. Valkey 9: slots that the node is importing
 	opSlot         kind = 244 // a slot of a cluster: its number, keys, and keys with a deadline
 	opFunction     kind = 245 // a library of functions
-	opFunctionOld  kind = 246 // the same, of candidates of 7.0
+	opFunctionOld  kind = 246 // the same, from release candidates of 7.0
 	opModule       kind = 247 // data of a module that belong to no key
-	opIdle         kind = 248 // seconds that the next key was not used for
+	opIdle         kind = 248 // idle time of the next key, in seconds
 	opFreq         kind = 249 // how often the next key was used
 	opAux          kind = 250 // a name and a value
 	opSize         kind = 251 // keys of the database, and those with a deadline
@@ -50,11 +50,11 @@ type Key struct {
 // reading.
 type Visitor struct {
 	Key func(Key) error
-	// String, if there is one, gets the strings in place of Key. Name and value are good until it returns.
+	// String, if it is not nil, receives string keys instead of Key. name and value are valid until it returns.
 	String   func(db int, name []byte, deadline int64, value []byte) error
 	Function func(code []byte) error         // a library of functions, beginning with "#!lua name="
 	Aux      func(name, value []byte) error  // such as "redis-ver"
-	Module   func(db int, name []byte) error // a key whose value belongs to a module, and is passed over
+	Module   func(db int, name []byte) error // a key whose value belongs to a module, and is skipped
 }
 
 // readHead reads the name and the version of a file.
@@ -77,18 +77,17 @@ func readHead(s *source) (version int, err error) {
 	return version, nil
 }
 
-// ReadFile reads a file. Behind an RDB file that begins an AOF, commands follow. ReadFile may read some of them too, unless r is a bufio.Reader with a
-// buffer of 64 KiB or more. Like Redis it skips empty collections. A value of a module ends the reading with an error if the visitor has no Module.
+// ReadFile reads a file. If the RDB file is the preamble of an AOF, commands follow it. ReadFile may consume some of them too, unless r is a bufio.Reader with a buffer of 64 KiB or more. Like Redis it skips empty collections. A value of a module causes an error if the visitor has no Module.
 func ReadFile(r io.Reader, visit Visitor) error { return ReadFileWithin(FileLimits{}, r, visit) }
 
-// ReadFileWithin is ReadFile for input that may have no end. A key that exceeds the limits ends the reading with ErrLimit.
+// ReadFileWithin is ReadFile for input of unbounded size. It returns ErrLimit for a key that exceeds the limits.
 func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
 	return readFile(limits, math.MaxUint64, r, visit)
 }
 
-// readFile is ReadFileWithin for a file whose compressed strings may expand to so many bytes together.
+// readFile is ReadFileWithin with a limit on the total size to which compressed strings may expand.
 func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) error {
-	s := &source{file: bufio.NewReaderSize(r, 64<<10), expands: expands, items: math.MaxUint64, budget: budget{limits: limits}}
+	s := &source{file: bufio.NewReaderSize(r, 64<<10), expandBytesLeft: expands, itemsLeft: math.MaxUint64, budget: budget{limits: limits}}
 	defer s.advance()
 	version, err := readHead(s)
 	if err != nil {
@@ -96,7 +95,7 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 	}
 	s.valkey = version == VersionMax
 	var key Key
-	var room stringRoom
+	var buffers stringBuffers
 	for {
 		s.used = 0
 		k, err := s.byte()
@@ -120,20 +119,20 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 				return err
 			}
 		case opFunction, opFunctionOld, opAux:
-			if err := readBeside(s, kind(k), &visit); err != nil {
+			if err := readMetadata(s, kind(k), &visit); err != nil {
 				return err
 			}
 		case opSlot, opModule, opIdle, opFreq, opSize, opEnterprise, opEnterprise2:
-			if err := passOver(s, kind(k)); err != nil {
+			if err := skipPart(s, kind(k)); err != nil {
 				return err
 			}
 		case opVendor:
-			if err := passOverVendor(s, version); err != nil {
+			if err := skipVendorPart(s, version); err != nil {
 				return err
 			}
 		default:
 			if kind(k) == kindString && visit.String != nil {
-				err = room.read(s, &key, &visit)
+				err = buffers.read(s, &key, &visit)
 			} else {
 				err = readKey(s, kind(k), &key, &visit)
 			}
@@ -145,13 +144,13 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 	}
 }
 
-// stringRoom holds the buffers into which the strings of a file are read, one after another.
-type stringRoom struct{ name, value []byte }
+// stringBuffers holds the buffers into which the strings of a file are read, one after another.
+type stringBuffers struct{ name, value []byte }
 
-// stringRoomMax is the size up to which the buffers are kept for the next string.
-const stringRoomMax = 1 << 20
+// stringBuffersMax is the size up to which the buffers are kept for the next string.
+const stringBuffersMax = 1 << 20
 
-func (r *stringRoom) read(s *source, key *Key, visit *Visitor) (err error) {
+func (r *stringBuffers) read(s *source, key *Key, visit *Visitor) (err error) {
 	if r.name, err = s.appendString(r.name[:0]); err != nil {
 		return err
 	}
@@ -159,8 +158,8 @@ func (r *stringRoom) read(s *source, key *Key, visit *Visitor) (err error) {
 		return fmt.Errorf("key %.200q: %w", r.name, err)
 	}
 	err = visit.String(key.DB, r.name, key.Deadline, r.value)
-	if cap(r.name)+cap(r.value) > stringRoomMax {
-		*r = stringRoom{}
+	if cap(r.name)+cap(r.value) > stringBuffersMax {
+		*r = stringBuffers{}
 	}
 	return err
 }
@@ -174,7 +173,7 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 		if _, err := s.length(); err != nil { // which module it is
 			return err
 		}
-		if err := passOverModule(s); err != nil {
+		if err := skipModuleData(s); err != nil {
 			return err
 		}
 		return visit.Module(key.DB, name)
@@ -199,11 +198,11 @@ func readKey(s *source, k kind, key *Key, visit *Visitor) error {
 // readDeadline reads a deadline. One at or before the start of 1970 becomes 1 ms, since 0 means that there is no deadline.
 func readDeadline(s *source, k kind) (int64, error) {
 	if k == opDeadlineSecs {
-		b, err := s.few(4)
+		b, err := s.takeSmall(4)
 		if err != nil {
 			return 0, err
 		}
-		return max(1, little(b)*1000), nil
+		return max(1, readLittleEndian(b)*1000), nil
 	}
 	n, err := s.fixed()
 	return max(1, int64(n)), err
@@ -223,8 +222,8 @@ func readEnd(s *source, version int) error {
 	return err
 }
 
-// readBeside reads a library of functions or an auxiliary field.
-func readBeside(s *source, k kind, visit *Visitor) error {
+// readMetadata reads a library of functions or an auxiliary field.
+func readMetadata(s *source, k kind, visit *Visitor) error {
 	name, err := s.string()
 	if err != nil {
 		return err
@@ -261,8 +260,8 @@ func readBeside(s *source, k kind, visit *Visitor) error {
 	return visit.Function(fmt.Appendf(nil, "#!%s name=%s\n%s", value, name, code))
 }
 
-// passOver reads and drops a part.
-func passOver(s *source, k kind) error {
+// skipPart reads and drops a part.
+func skipPart(s *source, k kind) error {
 	lengths := map[kind]int{opSlot: 3, opModule: 3, opIdle: 1, opSize: 2, opEnterprise: 1, opEnterprise2: 1}[k]
 	for range lengths {
 		if _, err := s.length(); err != nil {
@@ -274,14 +273,13 @@ func passOver(s *source, k kind) error {
 		_, err := s.byte()
 		return err
 	case opModule:
-		return passOverModule(s)
+		return skipModuleData(s)
 	}
 	return nil
 }
 
-// passOverVendor reads and drops the part opVendor. Valkey writes a name and ranges of slots. Redis writes notes: each is four bytes that name its
-// class, and data of a module.
-func passOverVendor(s *source, version int) error {
+// skipVendorPart reads and drops the part opVendor. Valkey writes a name and ranges of slots. Redis writes metadata items: each is four bytes that name its class, and data of a module.
+func skipVendorPart(s *source, version int) error {
 	if version < versionOnce {
 		return corrupt("no value is of the kind %d", opVendor)
 	}
@@ -294,8 +292,8 @@ func passOverVendor(s *source, version int) error {
 	for ; n > 0 && err == nil; n-- {
 		if s.valkey {
 			err = s.lengths(new(uint64), new(uint64))
-		} else if _, err = s.few(4); err == nil {
-			err = passOverModule(s)
+		} else if _, err = s.takeSmall(4); err == nil {
+			err = skipModuleData(s)
 		}
 	}
 	return err
@@ -311,7 +309,7 @@ const (
 	moduleString   = 5
 )
 
-func passOverModule(s *source) error {
+func skipModuleData(s *source) error {
 	for {
 		op, err := s.length()
 		if err != nil {
@@ -323,9 +321,9 @@ func passOverModule(s *source) error {
 		case moduleSigned, moduleUnsigned:
 			_, err = s.length()
 		case moduleFloat:
-			_, err = s.few(4)
+			_, err = s.takeSmall(4)
 		case moduleDouble:
-			_, err = s.few(8)
+			_, err = s.takeSmall(8)
 		case moduleString:
 			_, err = s.string()
 			s.used = 0 // it is dropped

@@ -28,9 +28,8 @@ func DecodeFunctions(payload []byte) (codes []string, err error) {
 	return DecodeFunctionsWithin(math.MaxUint64, payload)
 }
 
-// DecodeFunctionsWithin is DecodeFunctions for a payload that may be made to take much memory. It returns ErrLimit if the libraries take more
-// than most bytes together.
-func DecodeFunctionsWithin(most uint64, payload []byte) (codes []string, err error) {
+// DecodeFunctionsWithin is DecodeFunctions for an untrusted payload. It returns ErrLimit if the libraries take more than limit bytes in total.
+func DecodeFunctionsWithin(limit uint64, payload []byte) (codes []string, err error) {
 	if len(payload) < footerBytes {
 		return nil, ErrVersion
 	}
@@ -41,12 +40,12 @@ func DecodeFunctionsWithin(most uint64, payload []byte) (codes []string, err err
 	if checksum(0, payload[:len(payload)-8]) != binary.LittleEndian.Uint64(footer[2:]) {
 		return nil, ErrChecksum
 	}
-	// A file of nothing but these libraries is read in the same way.
+	// Read the libraries as a file that contains nothing else.
 	file := append([]byte("REDIS0010"), body...)
 	file = append(file, byte(opEnd))
 	file = binary.LittleEndian.AppendUint64(file, 0)
-	all := budget{limits: FileLimits{Key: most}}
-	err = readFile(all.limits, most, bytes.NewReader(file), Visitor{Function: func(code []byte) error {
+	all := budget{limits: FileLimits{Key: limit}}
+	err = readFile(all.limits, limit, bytes.NewReader(file), Visitor{Function: func(code []byte) error {
 		if err := all.spendString(uint64(len(code))); err != nil {
 			return err
 		}

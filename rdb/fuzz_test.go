@@ -39,11 +39,11 @@ func record(t *testing.T) {
 	server := startRedis(t)
 	var out strings.Builder
 	for _, typ := range types {
-		for seed, most := range []int{60, 200, 200, 500, 500, 1500, 1500, 6000} {
+		for seed, limit := range []int{60, 200, 200, 500, 500, 1500, 1500, 6000} {
 			r := rand.New(rand.NewPCG(uint64(seed), 11))
 			for {
 				dump := server.build("k", random(r, typ.typ))
-				if len(dump) <= most && len(dump) > most/4 {
+				if len(dump) <= limit && len(dump) > limit/4 {
 					fmt.Fprintf(&out, "%s%d %x\n", typ.name, seed, dump)
 					break
 				}

@@ -31,8 +31,8 @@ func parseInt(b []byte) (int64, bool) {
 	return int64(v), v < 1<<63
 }
 
-// little reads a signed number of one to eight bytes, the least significant first.
-func little(b []byte) int64 {
+// readLittleEndian reads a signed number of one to eight bytes, the least significant first.
+func readLittleEndian(b []byte) int64 {
 	var v uint64
 	for i, c := range b {
 		v |= uint64(c) << (8 * i)
@@ -41,8 +41,8 @@ func little(b []byte) int64 {
 	return int64(v<<unused) >> unused
 }
 
-// appendLittle appends the n least significant bytes of v, the least first.
-func appendLittle(dst []byte, v int64, n int) []byte {
+// appendLittleEndian appends the n least significant bytes of v.
+func appendLittleEndian(dst []byte, v int64, n int) []byte {
 	for range n {
 		dst = append(dst, byte(v))
 		v >>= 8

@@ -13,7 +13,7 @@ import (
 // all little endian, where the width is 2, 4 or 8.
 const intsetHead = 8
 
-// appendIntset appends the numbers, which it sorts, with the least width that holds all of them.
+// appendIntset sorts the numbers and appends them with the smallest width that holds all of them.
 func appendIntset(dst []byte, numbers []int64) []byte {
 	slices.Sort(numbers)
 	width := 2
@@ -22,15 +22,15 @@ func appendIntset(dst []byte, numbers []int64) []byte {
 			width *= 2
 		}
 	}
-	dst = appendLittle(dst, int64(width), 4)
-	dst = appendLittle(dst, int64(len(numbers)), 4)
+	dst = appendLittleEndian(dst, int64(width), 4)
+	dst = appendLittleEndian(dst, int64(len(numbers)), 4)
 	for _, v := range numbers {
-		dst = appendLittle(dst, v, width)
+		dst = appendLittleEndian(dst, v, width)
 	}
 	return dst
 }
 
-func readIntset(b []byte, room *budget) ([][]byte, error) {
+func readIntset(b []byte, mem *budget) ([][]byte, error) {
 	if len(b) < intsetHead {
 		return nil, corrupt("an intset is cut short")
 	}
@@ -45,13 +45,13 @@ func readIntset(b []byte, room *budget) ([][]byte, error) {
 	if count == 0 {
 		return nil, corrupt("an intset is empty")
 	}
-	if err := room.spend(uint64(count) * elementBytes); err != nil {
+	if err := mem.spend(uint64(count) * elementBytes); err != nil {
 		return nil, err
 	}
 	out := make([][]byte, 0, count)
 	var last int64
 	for i := 0; i < len(b); i += int(width) {
-		v := little(b[i : i+int(width)])
+		v := readLittleEndian(b[i : i+int(width)])
 		if i > 0 && v <= last {
 			return nil, corrupt("an intset does not ascend")
 		}

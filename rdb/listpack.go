@@ -26,7 +26,7 @@ const (
 // packWidths holds the bytes of the numbers whose encodings begin with 0xF1 to 0xF4.
 var packWidths = [...]int{2, 3, 4, 8}
 
-// packWriter writes a listpack, into room that it keeps for the next one.
+// packWriter writes a listpack into a reusable buffer.
 type packWriter struct {
 	b     []byte
 	count int
@@ -53,7 +53,7 @@ func (w *packWriter) add(s []byte) {
 	case n < 1<<12:
 		w.b = append(w.b, 0xe0|byte(n>>8), byte(n))
 	default:
-		w.b = appendLittle(append(w.b, 0xf0), int64(n), 4)
+		w.b = appendLittleEndian(append(w.b, 0xf0), int64(n), 4)
 	}
 	w.b = append(w.b, s...)
 	w.end(start)
@@ -71,7 +71,7 @@ func (w *packWriter) addInt(v int64) {
 		for !fits(v, packWidths[i]) {
 			i++
 		}
-		w.b = appendLittle(append(w.b, 0xf1+byte(i)), v, packWidths[i])
+		w.b = appendLittleEndian(append(w.b, 0xf1+byte(i)), v, packWidths[i])
 	}
 	w.end(start)
 }
@@ -81,7 +81,7 @@ func (w *packWriter) end(start int) {
 	w.count++
 }
 
-// finish returns the listpack, which is good until the next reset.
+// finish returns the listpack, which is valid until the next reset.
 func (w *packWriter) finish() []byte {
 	w.b = append(w.b, packEnd)
 	binary.LittleEndian.PutUint32(w.b, uint32(len(w.b)))
@@ -128,11 +128,11 @@ func (it item) int() (int64, bool) {
 	return parseInt(it.text)
 }
 
-// packReader takes a listpack apart.
+// packReader parses a listpack.
 type packReader struct {
-	b       []byte // the items, without head and end
-	count   int    // as told by the head
-	counted int
+	b         []byte // the items, without head and end
+	count     int    // the number of items according to the header
+	itemsRead int
 }
 
 // openPack checks the head and the end of a listpack.
@@ -161,13 +161,13 @@ func (r *packReader) next() (item, error) {
 	if err != nil {
 		return item{}, err
 	}
-	var room [len(backLengths) + 1]byte
-	back := appendBackLength(room[:0], n)
+	var buf [len(backLengths) + 1]byte
+	back := appendBackLength(buf[:0], n)
 	if len(r.b)-n < len(back) || string(r.b[n:n+len(back)]) != string(back) {
 		return item{}, corrupt("an item of a listpack has two lengths")
 	}
 	r.b = r.b[n+len(back):]
-	r.counted++
+	r.itemsRead++
 	return it, nil
 }
 
@@ -176,8 +176,8 @@ func (r *packReader) close() error {
 	if r.more() {
 		return corrupt("a listpack goes on after its last item")
 	}
-	if r.count != packCountMax && r.count != r.counted {
-		return corrupt("a listpack of %d items says that it has %d", r.counted, r.count)
+	if r.count != packCountMax && r.count != r.itemsRead {
+		return corrupt("a listpack of %d items says that it has %d", r.itemsRead, r.count)
 	}
 	return nil
 }
@@ -211,7 +211,7 @@ func packItem(b []byte) (it item, n int, err error) {
 		if len(b) <= width {
 			break
 		}
-		return item{number: little(b[1 : 1+width]), isInt: true}, 1 + width, nil
+		return item{number: readLittleEndian(b[1 : 1+width]), isInt: true}, 1 + width, nil
 	default:
 		return item{}, 0, corrupt("no item of a listpack begins with %#x", c)
 	}
@@ -223,7 +223,7 @@ func packItem(b []byte) (it item, n int, err error) {
 }
 
 // readListpack returns all items.
-func readListpack(b []byte, room *budget) ([][]byte, error) {
+func readListpack(b []byte, mem *budget) ([][]byte, error) {
 	r, err := openPack(b)
 	if err != nil {
 		return nil, err
@@ -234,7 +234,7 @@ func readListpack(b []byte, room *budget) ([][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := room.spend(elementBytes); err != nil {
+		if err := mem.spend(elementBytes); err != nil {
 			return nil, err
 		}
 		out = append(out, it.bytes())

@@ -27,9 +27,7 @@ type lzf struct {
 	out   []byte
 }
 
-// compress returns the compressed form of in, or nil if that saves fewer than lzfGain bytes. The slice is valid until the next call. The result
-// equals LibLZF's, byte for byte: compress never refers to the first byte, looks for a match of three bytes only at the last place with the same
-// hash, and ends a match where LibLZF does.
+// compress returns the compressed form of in, or nil if that saves fewer than lzfGain bytes. The slice is valid until the next call. The result equals LibLZF's, byte for byte: compress never refers to the first byte, looks for a match of three bytes only at the last position with the same hash, and ends a match where LibLZF does.
 func (z *lzf) compress(in []byte) []byte {
 	if len(in) < lzfMin || uint64(len(in)) >= 1<<31 {
 		return nil
@@ -112,19 +110,19 @@ func lzfLiteral(out, in []byte, at, run, pos int) (int, int, int) {
 // lzfMatch returns the length of the match between ref and pos, whose first three bytes are equal. Like LibLZF it stops two bytes before the end of
 // the input; only the loop over the first bytes, which LibLZF unrolls, may go further.
 func lzfMatch(in []byte, ref, pos int) int {
-	most := min(len(in)-pos-2, lzfMatchMax)
+	limit := min(len(in)-pos-2, lzfMatchMax)
 	n := 3
-	if most > 16 {
+	if limit > 16 {
 		for ; n <= 18; n++ {
 			if in[ref+n] != in[pos+n] {
 				return n
 			}
 		}
 	}
-	if n < most && string(in[ref+n:ref+most]) == string(in[pos+n:pos+most]) { // as in the gaps of a bitmap
-		return most
+	if n < limit && string(in[ref+n:ref+limit]) == string(in[pos+n:pos+limit]) { // as in the gaps of a bitmap
+		return limit
 	}
-	for n < most && in[ref+n] == in[pos+n] {
+	for n < limit && in[ref+n] == in[pos+n] {
 		n++
 	}
 	return n

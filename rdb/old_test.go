@@ -26,7 +26,7 @@ func ziplist(items ...[]byte) []byte {
 		if before < zipBig {
 			b = append(b, byte(before))
 		} else {
-			b = appendLittle(append(b, zipBig), int64(before), 4)
+			b = appendLittleEndian(append(b, zipBig), int64(before), 4)
 		}
 		if v, ok := parseInt(s); ok {
 			b = ziplistInt(b, v)
@@ -57,13 +57,13 @@ func ziplistInt(b []byte, v int64) []byte {
 	case fits(v, 1):
 		return append(b, 0xfe, byte(v))
 	case fits(v, 2):
-		return appendLittle(append(b, 0xc0), v, 2)
+		return appendLittleEndian(append(b, 0xc0), v, 2)
 	case fits(v, 3):
-		return appendLittle(append(b, 0xf0), v, 3)
+		return appendLittleEndian(append(b, 0xf0), v, 3)
 	case fits(v, 4):
-		return appendLittle(append(b, 0xd0), v, 4)
+		return appendLittleEndian(append(b, 0xd0), v, 4)
 	}
-	return appendLittle(append(b, 0xe0), v, 8)
+	return appendLittleEndian(append(b, 0xe0), v, 8)
 }
 
 func zipmap(items ...[]byte) []byte {
@@ -72,7 +72,7 @@ func zipmap(items ...[]byte) []byte {
 		if len(s) < zipBig {
 			b = append(b, byte(len(s)))
 		} else {
-			b = appendLittle(append(b, zipBig), int64(len(s)), 4)
+			b = appendLittleEndian(append(b, zipBig), int64(len(s)), 4)
 		}
 		free := 0
 		if i%2 == 1 {
@@ -137,7 +137,7 @@ func body(v *Value, k kind) []byte {
 			case math.IsInf(m.Score, 0) && m.Score > 0:
 				e.dst = append(e.dst, scoreInf)
 			case math.IsInf(m.Score, 0):
-				e.dst = append(e.dst, scoreLess)
+				e.dst = append(e.dst, scoreNegInf)
 			default:
 				e.dst = append(append(e.dst, byte(len(text))), text...)
 			}
@@ -187,14 +187,14 @@ func TestNewEncodings(t *testing.T) {
 	deadlines := &Value{Type: Hash, Hash: []Field{
 		{Name: []byte("a"), Value: []byte("1")}, {Name: []byte("b"), Value: []byte("x"), Deadline: 1000}, {Name: []byte("c"), Value: []byte("y"), Deadline: 2000}}}
 	pack := listpack([]byte("b"), []byte("x"), []byte("1000"), []byte("c"), []byte("y"), []byte("2000"), []byte("a"), []byte("1"), []byte("0"))
-	least := "\xe8\x03\x00\x00\x00\x00\x00\x00"
+	earliest := "\xe8\x03\x00\x00\x00\x00\x00\x00"
 	for _, c := range []struct {
 		name, body string
 		want       *Value
 	}{
-		{"deadlines counted from the least", "\x18" + least + "\x03\x00\x01a\xc0\x01\x01\x01b\x01x\x43\xe9\x01c\x01y", deadlines},
+		{"deadlines counted from the least", "\x18" + earliest + "\x03\x00\x01a\xc0\x01\x01\x01b\x01x\x43\xe9\x01c\x01y", deadlines},
 		{"deadlines of candidates", "\x16\x03\x00\x01a\xc0\x01\x43\xe8\x01b\x01x\x47\xd0\x01c\x01y", deadlines},
-		{"deadlines in a listpack", "\x19" + least + string(rune(len(pack))) + string(pack), deadlines},
+		{"deadlines in a listpack", "\x19" + earliest + string(rune(len(pack))) + string(pack), deadlines},
 		{"deadlines in a listpack of candidates", "\x17" + string(rune(len(pack))) + string(pack), deadlines},
 		{"a set in a listpack", "\x14\x0c\x0c\x00\x00\x00\x02\x00\x81a\x02\x07\x01\xff", &Value{Type: Set, Set: [][]byte{[]byte("7"), []byte("a")}}},
 	} {
@@ -276,8 +276,8 @@ func TestDecodeErrors(t *testing.T) {
 		{"a score with an underscore", z(kindZSetListpack, "a", "1_0"), ErrCorrupt},
 		{"a score that is none", z(kindZSetListpack, "a", "nan"), ErrCorrupt},
 		{"a binary score that is none", "\x05\x01\x01a\x00\x00\x00\x00\x00\x00\xf8\x7f", ErrCorrupt},
-		{"a late deadline", z(kindHashPackDraft, "a", "b", fmt.Sprint(int64(deadlineMax)+1)), ErrCorrupt},
-		{"no deadline", z(kindHashPackDraft, "a", "b", "c"), ErrCorrupt},
+		{"a late deadline", z(kindHashPackPreGA, "a", "b", fmt.Sprint(int64(deadlineMax)+1)), ErrCorrupt},
+		{"no deadline", z(kindHashPackPreGA, "a", "b", "c"), ErrCorrupt},
 		{"an intset that does not ascend", "\x0b\x0c\x02\x00\x00\x00\x02\x00\x00\x00\x02\x00\x01\x00", ErrCorrupt},
 		{"an empty intset", "\x0b\x08\x02\x00\x00\x00\x00\x00\x00\x00", ErrCorrupt},
 		{"an empty zipmap", "\x09\x02\x00\xff", ErrCorrupt},

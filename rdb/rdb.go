@@ -1,11 +1,9 @@
 // Package rdb reads and writes values in the format of Redis' dumps: the payloads of DUMP and RESTORE, and whole RDB files.
 //
 //	payload = type byte, value, version (2 bytes), CRC-64 of all that (8 bytes)
-//	file    = "REDIS0010", then keys (type byte, name, value), each behind its expiry if it has one, 0xFF, CRC-64
+//	file    = "REDIS0010", keys (expiry if any, type byte, name, value), 0xFF, CRC-64
 //
-// It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release to 8.8, except for arrays, also in dumps of later releases: the
-// number of an encoding never changes its meaning, and an unknown one is an error. It checks everything that it reads, as Redis does under
-// sanitize-dump-payload. So callers can rely on the result of Decode, and the memory that it allocates is proportional to the payload.
+// It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release to 8.8, except for arrays, also in dumps of later releases: the number of an encoding never changes its meaning, and an unknown one is an error. It checks everything that it reads, as Redis does under sanitize-dump-payload. So callers can rely on the result of Decode, and the memory that it allocates is proportional to the payload.
 package rdb
 
 import "errors"
@@ -25,7 +23,7 @@ var (
 	ErrVersion  = errors.New("rdb: the version is not one that can be read")
 	ErrChecksum = errors.New("rdb: the checksum is wrong")
 	ErrCorrupt  = errors.New("rdb: the data are corrupt")
-	ErrEmpty    = errors.New("rdb: the collection is empty") // some old releases wrote them; in a file they are passed over
+	ErrEmpty    = errors.New("rdb: the collection is empty") // some old releases wrote them; ReadFile skips them
 	ErrModule   = errors.New("rdb: the value belongs to a module")
 )
 
@@ -82,7 +80,7 @@ type StreamID struct{ Millis, Seq uint64 }
 type StreamValue struct {
 	Entries    []Entry // by ID
 	Last       StreamID
-	First      StreamID // of Entries
+	First      StreamID // the first ID in Entries
 	MaxDeleted StreamID
 	Added      uint64      // entries ever added
 	Groups     []Group     // by name
@@ -92,7 +90,7 @@ type StreamValue struct {
 // StreamOnce is what a stream remembers so that XADD with IDMP adds an entry only once. Redis has had it since 8.6.
 type StreamOnce struct {
 	Seconds    uint64 // how long an ID is remembered
-	Most       uint64 // IDs that are remembered for one producer
+	Most       uint64 // maximum number of IDs that are remembered for one producer
 	Added      uint64 // entries that were added with an ID
 	Duplicates uint64 // entries that were sent again
 	Producers  []Producer
@@ -113,7 +111,7 @@ type Sent struct {
 // Entry is one entry of a stream.
 type Entry struct {
 	ID    StreamID
-	Pairs [][]byte // field and value by turns
+	Pairs [][]byte // alternating fields and values
 }
 
 // Group is a consumer group.
@@ -129,7 +127,7 @@ type Group struct {
 type Consumer struct {
 	Name   []byte
 	Seen   int64 // Unix milliseconds
-	Active int64 // Unix milliseconds; Redis 7.0 does not write it, and Seen is read in its place
+	Active int64 // Unix milliseconds; Redis 7.0 does not write it, so Seen is used instead
 }
 
 // Pending is an entry that was delivered and is not yet acknowledged. An entry that XNACK has released belongs to a consumer with an empty
@@ -167,8 +165,8 @@ const (
 	kindStream2       kind = 19 // 10: with the first ID, the largest deleted one, and counters
 	kindSetListpack   kind = 20 // 11
 	kindStream3       kind = 21 // 11: with consumers' active times
-	kindHashTTLDraft  kind = 22 // of candidates of 7.4: with absolute deadlines
-	kindHashPackDraft kind = 23 // of candidates of 7.4: without the least deadline in front
+	kindHashTTLPreGA  kind = 22 // release candidates of 7.4: with absolute deadlines
+	kindHashPackPreGA kind = 23 // release candidates of 7.4: without the leading earliest deadline
 	kindHashTTL       kind = 24 // 12: with deadlines
 	kindHashPackTTL   kind = 25 // 12: a listpack with deadlines
 	kindStream4       kind = 26 // 13: with a StreamOnce

@@ -90,16 +90,16 @@ func (r *redis) reply() string {
 	return line[1:]
 }
 
-// restored puts a payload into key and says how Redis holds it.
+// restored restores a payload into key, and returns its encoding and digest in Redis.
 func (r *redis) restored(key string, payload []byte) (encoding, digest string) {
 	r.t.Helper()
 	if got := r.try("RESTORE", key, "0", string(payload), "REPLACE"); got != "OK" {
 		r.t.Fatalf("RESTORE of %.200q replies %s", payload, got)
 	}
-	return r.held(key)
+	return r.encodingAndDigest(key)
 }
 
-func (r *redis) held(key string) (encoding, digest string) {
+func (r *redis) encodingAndDigest(key string) (encoding, digest string) {
 	r.t.Helper()
 	return r.do("OBJECT", "ENCODING", key), r.do("DEBUG", "DIGEST-VALUE", key)
 }

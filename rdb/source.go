@@ -18,16 +18,16 @@ func corrupt(format string, args ...any) error {
 // For a file, b is the unread part of the bufio.Reader's buffer. So most parts are read in place, and the checksum is computed for many of them at once. advance
 // then moves the reader forward.
 type source struct {
-	b    []byte        // the rest of a payload, or of seen
-	file *bufio.Reader // of a file
-	seen []byte        // the reader's buffer as of the last fill
-	sum  uint64        // checksum of the file's bytes before seen
-	err  error
+	b      []byte        // the rest of a payload, or of window
+	file   *bufio.Reader // nil for a payload
+	window []byte        // the reader's buffer as of the last fill
+	sum    uint64        // checksum of the file's bytes before window
+	err    error
 
 	valkey bool // the file is Valkey's, whose kinds above kindStream3 are not those of Redis
 
-	expands uint64 // bytes to which compressed strings may still expand
-	items   uint64 // elements that may still come
+	expandBytesLeft uint64 // bytes to which compressed strings may still expand
+	itemsLeft       uint64 // how many more elements are allowed
 	budget
 }
 
@@ -36,10 +36,10 @@ const fileChunk = 1 << 20
 
 // advance moves the reader of a file past the bytes that were taken, and adds them to the checksum.
 func (s *source) advance() {
-	taken := s.seen[:len(s.seen)-len(s.b)]
+	taken := s.window[:len(s.window)-len(s.b)]
 	s.sum = checksum(s.sum, taken)
 	_, _ = s.file.Discard(len(taken)) // they are in its buffer
-	s.seen, s.b = nil, nil
+	s.window, s.b = nil, nil
 }
 
 // fill brings at least the next n bytes of a file into b. n is small.
@@ -51,12 +51,12 @@ func (s *source) fill(n int) error {
 	if _, err := s.file.Peek(n); err != nil {
 		return s.fail(err)
 	}
-	s.seen, _ = s.file.Peek(s.file.Buffered())
-	s.b = s.seen
+	s.window, _ = s.file.Peek(s.file.Buffered())
+	s.b = s.window
 	return nil
 }
 
-// fail notes the error of a file that could not be read.
+// fail records a read error of the file.
 func (s *source) fail(err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		err = corrupt("the file ends too early")
@@ -108,8 +108,8 @@ func (s *source) read(n uint64) (out []byte, err error) {
 	return out, nil
 }
 
-// room returns the capacity to allocate for n announced items of at least size bytes each. It is never more than the remaining bytes can hold.
-func (s *source) room(n uint64, size int) int {
+// safeCapacity returns the capacity to allocate for n announced items of at least size bytes each. It is never more than the remaining bytes can hold.
+func (s *source) safeCapacity(n uint64, size int) int {
 	left := uint64(len(s.b))
 	if s.file != nil {
 		left = fileChunk / 64
@@ -117,8 +117,8 @@ func (s *source) room(n uint64, size int) int {
 	return int(min(n, left/uint64(size)))
 }
 
-// few returns the next n bytes, at most 8. They are good until the next call.
-func (s *source) few(n int) ([]byte, error) {
+// takeSmall returns the next n bytes, at most 8. They are valid until the next call.
+func (s *source) takeSmall(n int) ([]byte, error) {
 	if n > len(s.b) {
 		if s.file == nil {
 			return s.take(uint64(n))
@@ -133,7 +133,7 @@ func (s *source) few(n int) ([]byte, error) {
 }
 
 func (s *source) byte() (byte, error) {
-	b, err := s.few(1)
+	b, err := s.takeSmall(1)
 	if err != nil {
 		return 0, err
 	}
@@ -142,15 +142,15 @@ func (s *source) byte() (byte, error) {
 
 // fixed reads eight bytes.
 func (s *source) fixed() (uint64, error) {
-	b, err := s.few(8)
+	b, err := s.takeSmall(8)
 	if err != nil {
 		return 0, err
 	}
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// lengthOr reads a length, or the six bits that name the encoding of a string.
-func (s *source) lengthOr() (n uint64, encoding byte, isLength bool, err error) {
+// lengthOrEncoding reads a length, or the six bits that name the encoding of a string.
+func (s *source) lengthOrEncoding() (n uint64, encoding byte, isLength bool, err error) {
 	c, err := s.byte()
 	if err != nil {
 		return 0, 0, false, err
@@ -162,13 +162,13 @@ func (s *source) lengthOr() (n uint64, encoding byte, isLength bool, err error) 
 		next, err := s.byte()
 		return uint64(c&0x3f)<<8 | uint64(next), 0, true, err
 	case c == 0x80:
-		b, err := s.few(4)
+		b, err := s.takeSmall(4)
 		if err != nil {
 			return 0, 0, false, err
 		}
 		return uint64(binary.BigEndian.Uint32(b)), 0, true, nil
 	case c == 0x81:
-		b, err := s.few(8)
+		b, err := s.takeSmall(8)
 		if err != nil {
 			return 0, 0, false, err
 		}
@@ -180,7 +180,7 @@ func (s *source) lengthOr() (n uint64, encoding byte, isLength bool, err error) 
 }
 
 func (s *source) length() (uint64, error) {
-	n, _, isLength, err := s.lengthOr()
+	n, _, isLength, err := s.lengthOrEncoding()
 	if err == nil && !isLength {
 		err = corrupt("an encoded string is where a length should be")
 	}
@@ -192,32 +192,32 @@ func (s *source) count() (uint64, error) {
 	n, err := s.length()
 	if err == nil && n == 0 {
 		err = ErrEmpty
-	} else if err == nil && s.file == nil && n > s.items {
+	} else if err == nil && s.file == nil && n > s.itemsLeft {
 		err = ErrLimit
 	}
 	return n, err
 }
 
 func (s *source) string() ([]byte, error) {
-	n, encoding, isLength, err := s.lengthOr()
+	n, encoding, isLength, err := s.lengthOrEncoding()
 	switch {
 	case err != nil:
 		return nil, err
 	case isLength:
 		return s.take(n)
 	case encoding <= 2:
-		b, err := s.few(1 << encoding)
+		b, err := s.takeSmall(1 << encoding)
 		if err != nil {
 			return nil, err
 		}
-		return item{number: little(b), isInt: true}.bytes(), s.spend(elementBytes)
+		return item{number: readLittleEndian(b), isInt: true}.bytes(), s.spend(elementBytes)
 	case encoding == 3:
 		return s.compressed()
 	}
 	return nil, corrupt("no string has the encoding %d", encoding)
 }
 
-// appendString is string that appends to dst.
+// appendString is like string, but appends to dst.
 func (s *source) appendString(dst []byte) ([]byte, error) {
 	if len(s.b) > 0 && s.b[0] < 0x40 && int(s.b[0]) < len(s.b) { // a short one, as most are
 		n := 1 + int(s.b[0])
@@ -242,10 +242,10 @@ func (s *source) compressed() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n > s.expands {
-		return nil, fmt.Errorf("%w: compressed strings come to more than the %d bytes that may be left", ErrLimit, s.expands)
+	if n > s.expandBytesLeft {
+		return nil, fmt.Errorf("%w: compressed strings come to more than the %d bytes that may be left", ErrLimit, s.expandBytesLeft)
 	}
-	s.expands -= n
+	s.expandBytesLeft -= n
 	if err := s.spendString(n); err != nil {
 		return nil, err
 	}

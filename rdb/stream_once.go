@@ -1,16 +1,16 @@
 package rdb
 
-// Behind its groups, a stream of Redis 8.6 has:
+// After its groups, a stream of Redis 8.6 has:
 //
-//	seconds, most, number of producers
+//	seconds, maximum number of IDs, number of producers
 //	for each producer: name, number of IDs, and for each of them its text and the ID of its entry
 //	added, duplicates
 
 // The settings of a StreamOnce, as Redis has them.
 const (
-	onceUsual      = 100 // seconds, and IDs
+	onceDefault    = 100 // for both seconds and IDs
 	onceSecondsMax = 86_400
-	onceMostMax    = 10_000
+	onceIDsMax     = 10_000
 )
 
 // IsNewerStream reports whether a payload holds a stream in a format of Redis 8.6 or later.
@@ -34,7 +34,7 @@ func readOnce(s *source) (*StreamOnce, error) {
 	if err := s.lengths(&o.Seconds, &o.Most, &producers); err != nil {
 		return nil, err
 	}
-	if o.Seconds < 1 || o.Seconds > onceSecondsMax || o.Most < 1 || o.Most > onceMostMax {
+	if o.Seconds < 1 || o.Seconds > onceSecondsMax || o.Most < 1 || o.Most > onceIDsMax {
 		return nil, corrupt("a stream remembers %d IDs for %d seconds", o.Most, o.Seconds)
 	}
 	for range producers {
@@ -47,10 +47,10 @@ func readOnce(s *source) (*StreamOnce, error) {
 	if err := s.lengths(&o.Added, &o.Duplicates); err != nil {
 		return nil, err
 	}
-	if o.Seconds == onceUsual && o.Most == onceUsual && o.Added == 0 && producers == 0 {
+	if o.Seconds == onceDefault && o.Most == onceDefault && o.Added == 0 && producers == 0 {
 		return nil, nil
 	}
-	return &o, distinct(len(o.Producers), func(i int) []byte { return o.Producers[i].Name })
+	return &o, checkDistinct(len(o.Producers), func(i int) []byte { return o.Producers[i].Name })
 }
 
 func readProducer(s *source) (p Producer, err error) {
@@ -61,10 +61,10 @@ func readProducer(s *source) (p Producer, err error) {
 	if err != nil {
 		return p, err
 	}
-	if n >= s.items {
+	if n >= s.itemsLeft {
 		return p, ErrLimit
 	}
-	s.items -= n + 1
+	s.itemsLeft -= n + 1
 	for range n {
 		var sent Sent
 		if sent.Name, err = s.string(); err != nil {
@@ -75,11 +75,11 @@ func readProducer(s *source) (p Producer, err error) {
 		}
 		p.Sent = append(p.Sent, sent)
 	}
-	return p, distinct(len(p.Sent), func(i int) []byte { return p.Sent[i].Name })
+	return p, checkDistinct(len(p.Sent), func(i int) []byte { return p.Sent[i].Name })
 }
 
-// keepsOnce reports whether a stream is written in the format of Redis 8.6.
-func (e *encoder) keepsOnce(s *StreamValue) bool { return e.plain && s != nil && s.Once != nil }
+// writesOnce reports whether a stream is written in the format of Redis 8.6.
+func (e *encoder) writesOnce(s *StreamValue) bool { return e.plain && s != nil && s.Once != nil }
 
 func (e *encoder) once(o *StreamOnce) {
 	e.length(o.Seconds)

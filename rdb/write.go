@@ -20,11 +20,10 @@ type Writer struct {
 	e       encoder
 	sum     uint64
 	db      int
-	err     error // of w
+	err     error // the first error of w
 }
 
-// NewWriter begins a file. The version is Version or VersionFields. aux holds the names and values of Redis' auxiliary fields, such as "redis-ver"
-// and "ctime", by turns.
+// NewWriter begins a file. The version is Version or VersionFields. aux holds alternating names and values of Redis' auxiliary fields, such as "redis-ver" and "ctime".
 func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 	out := &Writer{w: w, version: version, db: -1}
 	out.e.drain = out.flush
@@ -39,13 +38,13 @@ func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 
 // Database begins a database. The counts of keys, and of those with a deadline, may be estimates; a reader allocates memory by them.
 func (w *Writer) Database(db, keys, volatile int) {
-	w.choose(db)
+	w.selectDB(db)
 	w.e.dst = append(w.e.dst, byte(opSize))
 	w.e.length(uint64(keys))
 	w.e.length(uint64(volatile))
 }
 
-func (w *Writer) choose(db int) {
+func (w *Writer) selectDB(db int) {
 	if db != w.db {
 		w.e.dst = append(w.e.dst, byte(opDB))
 		w.e.length(uint64(db))
@@ -60,7 +59,7 @@ func (w *Writer) Key(k Key) error {
 	if kind == kindHashTTL && w.version < VersionFields {
 		return fmt.Errorf("key %q has fields with deadlines: %w", k.Name, ErrVersion)
 	}
-	w.choose(k.DB)
+	w.selectDB(k.DB)
 	if k.Deadline != 0 {
 		w.e.dst = append(w.e.dst, byte(opDeadline))
 		w.e.fixed(uint64(k.Deadline))
@@ -93,10 +92,10 @@ func (w *Writer) flush() {
 	if w.err == nil {
 		_, w.err = w.w.Write(w.e.dst)
 	}
-	if w.e.dst = w.e.dst[:0]; cap(w.e.dst) > bufferKept {
+	if w.e.dst = w.e.dst[:0]; cap(w.e.dst) > bufferReuseMax {
 		w.e.dst = nil
 	}
 }
 
-// bufferKept is the largest buffer that a Writer uses again.
-const bufferKept = 1 << 20
+// bufferReuseMax is the size of the largest buffer that a Writer reuses.
+const bufferReuseMax = 1 << 20

@@ -26,7 +26,7 @@ const (
 // zipWidths are the bytes of the numbers whose encodings begin with 0xC0, 0xD0, 0xE0 and 0xF0.
 var zipWidths = [...]int{2, 4, 8, 3}
 
-func readZiplist(b []byte, room *budget) ([][]byte, error) {
+func readZiplist(b []byte, mem *budget) ([][]byte, error) {
 	if len(b) < zipHead+1 {
 		return nil, corrupt("a ziplist is cut short")
 	}
@@ -48,7 +48,7 @@ func readZiplist(b []byte, room *budget) ([][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := room.spend(elementBytes); err != nil {
+		if err := mem.spend(elementBytes); err != nil {
 			return nil, err
 		}
 		out = append(out, it.bytes())
@@ -63,7 +63,7 @@ func readZiplist(b []byte, room *budget) ([][]byte, error) {
 	return out, nil
 }
 
-// zipItem reads an item behind one of a given length; n is its own length.
+// zipItem reads an item whose predecessor has the length before. n is the item's own length.
 func zipItem(b []byte, before int) (it item, n int, err error) {
 	prev, head := uint64(b[0]), 1
 	switch {
@@ -110,7 +110,7 @@ func zipBody(b []byte) (it item, n int, err error) {
 		return item{}, 0, corrupt("no item of a ziplist begins with %#x", c)
 	}
 	if width > 0 && len(b) > width {
-		return item{number: little(b[1 : 1+width]), isInt: true}, 1 + width, nil
+		return item{number: readLittleEndian(b[1 : 1+width]), isInt: true}, 1 + width, nil
 	}
 	if n == 0 || uint64(len(b)-n) < size {
 		return item{}, 0, corrupt("an item of a ziplist is cut short")
@@ -119,40 +119,39 @@ func zipBody(b []byte) (it item, n int, err error) {
 	return item{text: b[n:end:end]}, end, nil
 }
 
-// readZipmap reads the names and values of a zipmap, by turns. It is
+// readZipmap reads the alternating names and values of a zipmap. Its format is
 //
-//	how many pairs (1 byte; 0xFE for that many and more), the pairs, 0xFF
+//	number of pairs (1 byte; 0xFE for that many and more), the pairs, 0xFF
 //
-// where a pair is the length of its name (a byte, or 0xFE and 4 bytes), the name, the length of the value, how many bytes behind it
-// are not in use (1 byte), the value, and those bytes.
-func readZipmap(b []byte, room *budget) ([][]byte, error) {
+// where a pair is the length of its name (a byte, or 0xFE and 4 bytes), the name, the length of the value, the number of unused bytes after the value (1 byte), the value, and those bytes.
+func readZipmap(b []byte, mem *budget) ([][]byte, error) {
 	if len(b) < 2 || b[len(b)-1] != zipEnd {
 		return nil, corrupt("a zipmap does not end")
 	}
 	count, rest := int(b[0]), b[1:len(b)-1]
 	var out [][]byte
 	for len(rest) > 0 {
-		for free := range 2 { // the name, and then the value, which has a byte for the length of the unused space behind it
+		for free := range 2 { // the name, and then the value, which has an extra byte for the length of its padding
 			size, head, err := zipmapLength(rest)
 			if err != nil {
 				return nil, err
 			}
 			rest = rest[head:]
-			behind := uint64(0)
+			unused := uint64(0)
 			if free == 1 {
 				if len(rest) == 0 {
 					return nil, corrupt("a value of a zipmap is cut short")
 				}
-				behind, rest = uint64(rest[0]), rest[1:]
+				unused, rest = uint64(rest[0]), rest[1:]
 			}
-			if size+behind > uint64(len(rest)) {
+			if size+unused > uint64(len(rest)) {
 				return nil, corrupt("a string of a zipmap is cut short")
 			}
-			if err := room.spend(elementBytes); err != nil {
+			if err := mem.spend(elementBytes); err != nil {
 				return nil, err
 			}
 			out = append(out, rest[:size:size])
-			rest = rest[size+behind:]
+			rest = rest[size+unused:]
 		}
 	}
 	if len(out) == 0 {

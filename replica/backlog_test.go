@@ -22,10 +22,10 @@ func TestBacklogRefuses(t *testing.T) {
 		atWork bool
 		left   int
 	}{{99, true, 4}, {100, true, 2}, {101, true, 2}, {101, false, 4}} {
-		b := backlog{most: 100, apart: time.Hour, atWork: func() bool { return c.atWork }}
-		size := sized(fixedSize(c.size))
+		b := backlog{bytesMax: 100, heartbeatGapMin: time.Hour, isApplying: func() bool { return c.atWork }}
+		size := byteCounter(fixedSize(c.size))
 		b.size.Store(&size)
-		got := b.refuse([]raftpb.Message{{Type: raftpb.Heartbeat}, {Type: raftpb.Replicate}, {Type: raftpb.Heartbeat}, {Type: raftpb.RequestVote}})
+		got := b.filter([]raftpb.Message{{Type: raftpb.Heartbeat}, {Type: raftpb.Replicate}, {Type: raftpb.Heartbeat}, {Type: raftpb.RequestVote}})
 		if len(got) != c.left {
 			t.Errorf("with %d bytes, at work %t: %d messages are left, want %d", c.size, c.atWork, len(got), c.left)
 		}
@@ -48,10 +48,10 @@ func newTrio(t *testing.T, machines ...Machine) *trio {
 		g.options = append(g.options, o)
 		if i == 0 {
 			g.replicas = append(g.replicas, mustOpen(t, o))
-			losing(t, g.replicas[0], g.count)
+			dropMessages(t, g.replicas[0], g.count)
 			continue
 		}
-		r := openBeside(t, g.replicas[0], o)
+		r := openJoiner(t, g.replicas[0], o)
 		introduce(g.replicas[i-1], r)
 		g.replicas = append(g.replicas, r)
 		addVoter(t, g.replicas[0], r.ID())
@@ -69,14 +69,14 @@ func (g *trio) count(m *raftpb.Message) (lost bool) {
 // readsCost fails if the leader sends the missing entries to the third member for each read.
 func (g *trio) readsCost(t *testing.T) {
 	t.Helper()
-	const reads, most = 500, 100 << 20
+	const reads, limit = 500, 100 << 20
 	g.sent.Store(0)
 	for range reads {
 		if err := readNow(t, g.replicas[0]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if sent := g.sent.Load(); sent > most {
+	if sent := g.sent.Load(); sent > limit {
 		t.Errorf("the leader sent %d MB for %d reads", sent>>20, reads)
 	}
 }
@@ -115,7 +115,7 @@ func TestSlowMemberStopsNobody(t *testing.T) {
 // TestSnapshotStopsNobody: one of three members installs a snapshot while the others write.
 func TestSnapshotStopsNobody(t *testing.T) {
 	proceed, begun := make(chan struct{}), make(chan struct{})
-	m := &digesting{counting: newCounting()}
+	m := &slowRecovery{counting: newCounting()}
 	begin := sync.OnceFunc(func() { close(begun) })
 	m.meanwhile = func() { begin(); <-proceed }
 	g := newTrio(t, newCounting(), newCounting(), m)

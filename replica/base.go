@@ -7,8 +7,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 )
 
-// Base makes the present state of the machine the base of the log, and returns when it is durable and the log in front of it is gone. It is for a machine
-// that was opened with data of its own, which no entry has made: a member that joins gets a snapshot then, and not the log from its beginning.
+// Base makes the machine's current state the base of the log, and returns when that state is durable and the log before it is truncated. It is for a machine that was opened with existing data that no entry produced: a joining member then gets a snapshot instead of the log from its beginning.
 func (r *Replica) Base() error {
 	log, err := r.nodeHost.GetLogReader(shardID)
 	if err != nil {
@@ -17,17 +16,17 @@ func (r *Replica) Base() error {
 	if err := r.compactor.flush(); err != nil {
 		return err
 	}
-	poll := time.NewTicker(pollEvery)
+	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	for {
 		state, err := r.nodeHost.RequestSnapshot(shardID, dragonboat.SnapshotOption{OverrideCompactionOverhead: true}, compactTimeout)
 		if err == nil {
 			err = r.compactor.await(state)
 		}
-		if err != nil && err != errPassedOver {
+		if err != nil && err != errSnapshotSkipped {
 			return err
 		}
-		for range compactTries { // the log is cut a moment later
+		for range compactPolls { // the log is truncated a moment later
 			if first, _ := log.GetRange(); first > 1 {
 				return nil
 			}
@@ -40,5 +39,5 @@ func (r *Replica) Base() error {
 	}
 }
 
-// compactTries is how often Base looks at the log before it asks again.
-const compactTries = 100
+// compactPolls is how often Base checks the log before it requests another snapshot.
+const compactPolls = 100

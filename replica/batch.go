@@ -5,7 +5,7 @@ import "time"
 // Header is what the batcher knows of a batch. It is part of the entry's bytes,
 // which Options.Seal builds.
 type Header struct {
-	Node        uint64 // id of the node that proposes
+	Node        uint64 // id of the proposing node
 	Incarnation uint64 // of that node, issued through the log
 	Number      uint64 // of the batch in its incarnation, from 1 without a gap
 	Now         int64  // proposer's estimate of log time, in milliseconds
@@ -13,49 +13,47 @@ type Header struct {
 	Count       int    // requests in the body
 }
 
-// Batch is what one entry of the log will carry. Between Open and Done the
-// caller appends to it.
+// Batch is the content of one log entry. The caller appends to it between Open and Done.
 type Batch[L any] struct {
 	Body     []byte // requests, encoded
 	Requests int    // how many
-	// Riders counts operations that wait in the batch for their place in the log but have no bytes there: reads and ready replies behind a write that
-	// was in flight when they came. If no write follows, a batch of riders alone is proposed.
-	Riders int
-	Local  L // data that this node keeps beside the requests, such as the owners of the replies
+	// InlineOps counts operations that run at their position in the batch but have no bytes in the log: reads and ready replies that arrived while an earlier write of their connection was in flight. If no write follows, a batch with only such operations is proposed.
+	InlineOps int
+	Local     L // data that stays on this node, such as the owners of the replies
 
 	attempts
-	header  Header
-	entry   []byte        // sealed bytes; they do not change while Raft may have them
-	sealed  bool          // header and entry are valid
-	opened  time.Duration // when its first request or rider was added
-	sent    time.Duration // when it was first proposed
-	pinned  bool          // being applied: from now on only Applied decides it
-	decided bool
-	fate    error       // fate of a batch that was given up
-	ended   func(error) // called with the fate of each attempt; made once per object
+	header        Header
+	entry         []byte        // sealed bytes; they do not change while Raft may have them
+	sealed        bool          // header and entry are valid
+	openedAt      time.Duration // when its first request or inline operation was added
+	sentAt        time.Duration // when it was first proposed
+	applying      bool          // being applied: from now on only Applied decides it
+	decided       bool
+	abandonErr    error       // outcome of a batch that was abandoned
+	onAttemptDone func(error) // called with the outcome of each attempt; allocated once per Batch
 }
 
 // attempts counts the proposals of the same bytes.
 type attempts struct {
-	outstanding int           // proposals whose fate is not known yet
-	uncertain   bool          // at least one ended without telling its fate
-	again       bool          // propose at once, even if others are outstanding
+	outstanding int           // proposals whose outcome is not known yet
+	uncertain   bool          // at least one proposal finished with an unknown outcome
+	retryNow    bool          // propose at once, even if others are outstanding
 	term        uint64        // of the leader that the last proposal was meant for
-	retryAt     time.Duration // not before, unless again
+	retryAt     time.Duration // earliest time of the next proposal, unless retryNow is set
 }
 
 func (a *attempts) due(now time.Duration) bool {
-	return a.again || a.outstanding == 0 && now >= a.retryAt
+	return a.retryNow || a.outstanding == 0 && now >= a.retryAt
 }
 
 // begin counts one more proposal.
 func (a *attempts) begin(term uint64) {
 	a.outstanding++
-	a.again = false
+	a.retryNow = false
 	a.term = term
 }
 
-// end notes the fate of a proposal. The next one may be made at retryAt.
+// end records the outcome of a proposal. The next one may be made at retryAt.
 func (a *attempts) end(err error, retryAt time.Duration) {
 	a.outstanding--
 	a.retryAt = retryAt
@@ -64,19 +62,19 @@ func (a *attempts) end(err error, retryAt time.Duration) {
 	}
 }
 
-// void forgets the proposals, since the log guarantees that none of them counts.
-func (a *attempts) void() { a.uncertain, a.again, a.retryAt = false, true, 0 }
+// invalidate forgets the proposals, since the log guarantees that none of them will be applied.
+func (a *attempts) invalidate() { a.uncertain, a.retryNow, a.retryAt = false, true, 0 }
 
-// verdict returns the answer for clients whose batch is given up.
-func (a *attempts) verdict() error {
+// abandonError returns the error for clients whose batch is abandoned.
+func (a *attempts) abandonError() error {
 	if a.uncertain || a.outstanding > 0 {
 		return ErrUnknown
 	}
 	return ErrNotApplied
 }
 
-// empty reports that nobody waits for the batch.
-func (b *Batch[L]) empty() bool { return b.Requests == 0 && b.Riders == 0 }
+// empty reports whether nobody waits for the batch.
+func (b *Batch[L]) empty() bool { return b.Requests == 0 && b.InlineOps == 0 }
 
 // reset empties a batch for its next use.
 func (b *Batch[L]) reset() {
@@ -85,8 +83,8 @@ func (b *Batch[L]) reset() {
 		b.Body, b.entry = nil, nil
 	}
 	b.Body, b.entry = b.Body[:0], b.entry[:0]
-	b.Requests, b.Riders, b.Local, b.header = 0, 0, none, Header{}
+	b.Requests, b.InlineOps, b.Local, b.header = 0, 0, none, Header{}
 	b.attempts = attempts{}
-	b.sealed, b.pinned, b.decided = false, false, false
-	b.opened, b.sent = 0, 0
+	b.sealed, b.applying, b.decided = false, false, false
+	b.openedAt, b.sentAt = 0, 0
 }

@@ -16,16 +16,16 @@ const (
 	defaultRequests     = 4096
 	defaultOverlap      = 256
 	defaultWriteTimeout = 10 * time.Second
-	defaultWaiting      = 256  // of full batches: a quarter of a gigabyte
-	defaultBehind       = 5000 // entries: seconds of applying
+	defaultWaitingMax   = 256  // full batches: a quarter of a gigabyte
+	defaultApplyLagMax  = 5000 // entries: several seconds of apply
 
-	attemptTimeout = 2 * time.Second       // after which a proposal counts as lost,
-	attemptBytes   = 16 << 20              // and a second later for each of these
-	retryDelay     = 10 * time.Millisecond // between two proposals of the same bytes
-	batcherTick    = 10 * time.Millisecond
-	batcherRest    = 10 * batcherTick // used if the last tick found nothing under way
-	bufferKeepMax  = 4 << 20          // larger buffers are not kept for the next batch
-	freeMax        = 8                // batches kept for reuse
+	attemptTimeout  = 2 * time.Second       // time after which a proposal counts as lost
+	attemptBytes    = 16 << 20              // a second is added to attemptTimeout per this many bytes
+	retryDelay      = 10 * time.Millisecond // between two proposals of the same bytes
+	batcherTick     = 10 * time.Millisecond
+	batcherIdleTick = 10 * batcherTick // used if the last tick found nothing in progress
+	bufferKeepMax   = 4 << 20          // larger buffers are not kept for the next batch
+	freeMax         = 8                // batches kept for reuse
 )
 
 // Errors that decide a batch.
@@ -37,11 +37,10 @@ var (
 	ErrReplyLost = errors.New("replica: batch applied, replies lost in a snapshot")
 )
 
-// BatcherOptions connect a Batcher with its surroundings. Seal, Incarnate, Now, Seed and Decided have no defaults.
+// BatcherOptions connect a Batcher to its environment. Seal, Incarnate, Now, Seed and Decided have no defaults.
 type BatcherOptions[L any] struct {
 	Window int // batches in flight; more than one makes batches smaller, and throughput lower
-	// Overlap is the number of requests that are worth a commit of their own. An open batch of that size is not held for more requests (see Gather).
-	// It may be in flight beside Window others, so that the disk writes it while the machine applies the one before. Negative: never.
+	// Overlap is the number of requests that are worth a commit of their own. An open batch of that size does not wait for more requests (see Gather). It may be in flight in addition to Window others, so that the disk writes it while the machine applies the previous one. A negative value disables this.
 	Overlap     int
 	MaxBytes    int // of a body, except for a single larger request (see OpenFor)
 	MaxRequests int
@@ -54,71 +53,65 @@ type BatcherOptions[L any] struct {
 	Incarnate func(node, nonce uint64) []byte
 	Now       func() int64  // this node's estimate of log time, in milliseconds
 	Seed      func() uint64 // random numbers for headers
-	NewLocal  func() L      // makes Local of a fresh batch; zero by default
-	// Decided is called once per batch when its fate is known: nil (applied; its
-	// replies are in Local), ErrNotApplied, ErrUnknown or ErrReplyLost. It is
-	// called from the goroutine that applies or one of the batcher's, must not
-	// block, and must not keep the batch.
+	NewLocal  func() L      // creates the Local of a new batch; the zero value by default
+	// Decided is called once per batch when its outcome is known: nil (applied; its replies are in Local), ErrNotApplied, ErrUnknown or ErrReplyLost. It is called from the apply goroutine or one of the batcher's, must not block, and must not keep the batch.
 	Decided func(b *Batch[L], err error)
 
-	WriteTimeout time.Duration // from a batch's first request until it is given up
+	WriteTimeout time.Duration // from a batch's first request until it is abandoned
 	Gather       Gather
 
-	WaitingMax int    // Busy reports true from this number of waiting batches on,
-	BehindMax  uint64 // and from this number of entries that are in this node's log and not applied
+	WaitingMax  int    // Busy reports true when this many batches are waiting
+	ApplyLagMax uint64 // Busy reports true when this many entries in this node's log are not applied
 }
 
-// Batcher gathers the requests of all connections into batches while earlier batches are in flight. One batch is one entry of the log.
+// Batcher collects the requests of all connections into batches while earlier batches are in flight. One batch is one log entry.
 //
-// A batch is proposed until its fate is known, each time with the same bytes. The machine keeps a receipt for each node: the incarnation, and the
-// number of the last batch. It applies only the next number of the newest incarnation, so proposing twice is harmless. Raft may call an entry applied
-// that the machine refused. So only the machine tells the fate of a batch, by InFlight and Applied.
+// A batch is proposed repeatedly, with the same bytes, until its outcome is known. The machine keeps a receipt for each node: the incarnation, and the number of the last batch. It applies only the next number of the newest incarnation, so proposing twice is harmless. Raft may report an entry as applied that the machine rejected. So only the machine reports the outcome of a batch, through InFlight and Applied.
 //
 //	batches 7 and 8 are proposed; the leader dies; 7 is lost, 8 gets through:
-//	8 is refused (7 is missing), then 7 and 8 are proposed again and applied.
+//	8 is rejected (7 is missing), then 7 and 8 are proposed again and applied.
 //
-// A batch that is given up (WriteTimeout) leaves a gap in the numbers, so the batcher asks for a new incarnation. Once the log has issued that, no
-// batch of the old one can be applied any more. Those in flight that still have time are sealed and proposed anew.
+// A batch that is abandoned (WriteTimeout) leaves a gap in the numbers, so the batcher requests a new incarnation. Once the log has issued that, no batch of the old one can be applied. Batches in flight that have not timed out are sealed and proposed again.
 type Batcher[L any] struct {
-	o     BatcherOptions[L]
-	to    proposer
-	clock func() time.Duration // monotonic
+	o        BatcherOptions[L]
+	proposer proposer
+	clock    func() time.Duration // monotonic
 
 	// mu is held between Open and Done. It is the innermost lock of the program: while it is held, only Now, Seed and NewLocal are called.
-	mu      sync.Mutex
-	open    *Batch[L]
-	waiting []*Batch[L] // full batches, and those that were in flight in vain; in order
-	flight  []*Batch[L] // in order of their numbers
-	free    []*Batch[L]
-	pumping bool // a goroutine is in pump, and will look again
-	closed  bool
+	mu       sync.Mutex
+	open     *Batch[L]
+	waiting  []*Batch[L] // full batches, and those whose proposals were invalidated; in order
+	inFlight []*Batch[L] // in order of their numbers
+	free     []*Batch[L]
+	pumping  bool // a goroutine is in pump, and will check again
+	closed   bool
 
-	incarnation uint64 // 0: not known
-	number      uint64 // of the batch sealed last
-	claim       claim
-	leader      Leader
+	incarnation        uint64 // 0: not known
+	number             uint64 // of the batch sealed last
+	incarnationRequest incarnationRequest
+	leader             Leader
 
-	gather gatherer
-	held   struct { // applied batches of which Synced has not been called yet
-		requests int
-		sent     time.Duration // when the last of them was proposed
-		beside   bool          // the log was being synced when they were applied
+	gather   gatherer
+	withheld struct { // applied batches whose replies wait for a sync of the log
+		requests       int
+		sentAt         time.Duration // when the last of them was proposed
+		backgroundSync bool          // the log was being synced in the background when they were applied
 	}
-	counts Counts
-	busy   atomic.Bool
-	pace   atomic.Int32
-	ready  chan struct{} // closed with the first incarnation
-	idle   []chan struct{}
-	stop   chan struct{}
-	ticker sync.WaitGroup
+	counts       Counts
+	busy         atomic.Bool
+	pace         atomic.Int32
+	ready        chan struct{} // closed with the first incarnation
+	drainWaiters []chan struct{}
+	stop         chan struct{}
+	ticker       sync.WaitGroup
 }
 
-// claim is the request for an incarnation, until it is granted.
-type claim struct {
+// incarnationRequest is the request for a new incarnation, until it is granted.
+type incarnationRequest struct {
 	attempts
-	wanted bool
-	nonce  uint64
-	entry  []byte
+	pending bool
+	nonce   uint64
+	entry   []byte
 }
 
 // proposer is the part of a replica that a batcher uses. Tests lose and duplicate entries here.
@@ -126,10 +119,10 @@ type proposer interface {
 	ID() uint64
 	Leader() Leader
 	onLeader(func(Leader))
-	behind() uint64
-	writing() bool         // a sync is under way beside apply, so that a proposal would wait
-	unsynced() bool        // the sync under way covers, or may cover, applied entries, so that replies are withheld
-	gathered(requests int) // tells how many requests are in the next proposal
+	applyLag() uint64
+	syncInProgress() bool         // a background sync is in progress, so a proposal would have to wait
+	hasUnsyncedApplied() bool     // the sync in progress covers, or may cover, applied entries, so replies are withheld
+	setProposalSize(requests int) // reports how many requests are in the next proposal
 	propose(data []byte, timeout time.Duration, done func(error))
 }
 
@@ -148,19 +141,19 @@ func newBatcher[L any](to proposer, o BatcherOptions[L], clock func() time.Durat
 	orElse(&o.MaxBytes, defaultBatchBytes)
 	orElse(&o.MaxRequests, defaultRequests)
 	orElse(&o.WriteTimeout, defaultWriteTimeout)
-	orElse(&o.WaitingMax, defaultWaiting)
-	orElse(&o.BehindMax, defaultBehind)
+	orElse(&o.WaitingMax, defaultWaitingMax)
+	orElse(&o.ApplyLagMax, defaultApplyLagMax)
 	if o.NewLocal == nil {
 		o.NewLocal = func() (none L) { return none }
 	}
-	b := &Batcher[L]{o: o, to: to, clock: clock, ready: make(chan struct{}), stop: make(chan struct{})}
+	b := &Batcher[L]{o: o, proposer: to, clock: clock, ready: make(chan struct{}), stop: make(chan struct{})}
 	b.gather.init(o.Gather, b.wakeUp)
 	b.mu.Lock()
-	b.open = b.fresh()
-	b.wantIncarnation()
+	b.open = b.newBatch()
+	b.requestIncarnation()
 	b.mu.Unlock()
 	to.onLeader(b.leaderChanged)
-	b.leaderAtStart(to.Leader())
+	b.setInitialLeader(to.Leader())
 	return b
 }
 
@@ -168,47 +161,45 @@ func newBatcher[L any](to proposer, o BatcherOptions[L], clock func() time.Durat
 // now. The caller appends whole requests, counts them, and calls Done soon.
 func (b *Batcher[L]) Open() *Batch[L] { return b.OpenFor(0) }
 
-// SetWriteTimeout changes the option, also for batches that are under way.
+// SetWriteTimeout changes the option, also for batches that are already in flight.
 func (b *Batcher[L]) SetWriteTimeout(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.o.WriteTimeout = d
 }
 
-// OpenFor is Open for a caller that is about to append size bytes. If the open batch has no room for them, it opens a fresh one.
+// OpenFor is Open for a caller that is about to append size bytes. If they do not fit in the open batch, it opens a new one.
 func (b *Batcher[L]) OpenFor(size int) *Batch[L] {
 	b.mu.Lock()
 	o := b.open
 	full := o.Requests >= b.o.MaxRequests || len(o.Body) >= b.o.MaxBytes || len(o.Body)+size > b.o.MaxBytes
 	if full && !o.empty() {
 		b.waiting = append(b.waiting, o)
-		b.open = b.fresh()
+		b.open = b.newBatch()
 	}
 	return b.open
 }
 
 // Done unlocks the batcher, and proposes batches if that is possible now.
 func (b *Batcher[L]) Done() {
-	if !b.open.empty() && b.open.opened == 0 {
-		b.open.opened = b.clock()
+	if !b.open.empty() && b.open.openedAt == 0 {
+		b.open.openedAt = b.clock()
 	}
 	if b.closed {
-		b.close()
+		b.abandonAll()
 		return
 	}
 	b.pump()
 	b.mu.Unlock()
 }
 
-// InFlight returns Local of a batch of this node that is being applied, so that the machine can put the replies there. From then on only Applied
-// decides the batch. It reports false for a batch without waiting clients, such as one that was proposed before a restart. Only the goroutine that
-// applies may call it, and it must call Applied before the end of that batch.
+// InFlight returns the Local of a batch of this node that is being applied, so that the machine can put the replies there. From then on only Applied decides the batch. It returns false for a batch without waiting clients, such as one that was proposed before a restart. Only the apply goroutine may call it, and it must call Applied before it finishes that batch.
 func (b *Batcher[L]) InFlight(incarnation, number uint64) (L, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, f := range b.flight {
+	for _, f := range b.inFlight {
 		if f.header.Incarnation == incarnation && f.header.Number == number {
-			f.pinned = true
+			f.applying = true
 			return f.Local, true
 		}
 	}
@@ -219,101 +210,99 @@ func (b *Batcher[L]) InFlight(incarnation, number uint64) (L, bool) {
 // Applied proposes the next batch, and then decides the one that InFlight found.
 func (b *Batcher[L]) Applied(number uint64) {
 	b.mu.Lock()
-	i := slices.IndexFunc(b.flight, func(f *Batch[L]) bool { return f.pinned && f.header.Number == number })
+	i := slices.IndexFunc(b.inFlight, func(f *Batch[L]) bool { return f.applying && f.header.Number == number })
 	if i < 0 {
 		b.mu.Unlock()
 		return
 	}
-	f := b.flight[i]
-	b.flight = slices.Delete(b.flight, i, i+1)
+	f := b.inFlight[i]
+	b.inFlight = slices.Delete(b.inFlight, i, i+1)
 	b.counts.Batches++
 	b.counts.Requests += uint64(f.Requests)
-	b.held.requests += f.Requests
-	b.held.sent, b.held.beside = f.sent, b.to.unsynced()
-	if !b.held.beside {
-		b.answered()
+	b.withheld.requests += f.Requests
+	b.withheld.sentAt, b.withheld.backgroundSync = f.sentAt, b.proposer.hasUnsyncedApplied()
+	if !b.withheld.backgroundSync {
+		b.repliesReleased()
 	}
 	b.pump()
 	b.mu.Unlock()
 	b.decide(f, nil)
 }
 
-// Synced must be called when a sync of Raft's log beside apply has ended. During a sync replies are withheld and no new batch is proposed: it could
-// not be written yet, and gains more requests by waiting.
+// Synced must be called when a background sync of the Raft log has completed. During a sync, replies are withheld and no new batch is proposed: it could not be written yet, and collects more requests by waiting.
 func (b *Batcher[L]) Synced() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.held.requests > 0 && !b.to.unsynced() {
-		b.answered()
+	if b.withheld.requests > 0 && !b.proposer.hasUnsyncedApplied() {
+		b.repliesReleased()
 	}
 	b.pump()
 }
 
-// answered makes the gatherer expect the next requests of the clients that have their replies now. The caller
-// holds mu.
-func (b *Batcher[L]) answered() {
-	n, now := b.held.requests, b.clock()
-	b.held.requests = 0
-	b.gather.measure(now - b.held.sent)
+// repliesReleased makes the gatherer expect the next requests of the clients that now have their replies. The caller holds mu.
+func (b *Batcher[L]) repliesReleased() {
+	n, now := b.withheld.requests, b.clock()
+	b.withheld.requests = 0
+	b.gather.measure(now - b.withheld.sentAt)
 	b.gather.expected = 0
-	if len(b.waiting) == 0 && !b.large(n+b.open.Requests) {
-		b.gather.beside = b.held.beside
+	if len(b.waiting) == 0 && !b.worthCommit(n+b.open.Requests) {
+		b.gather.backgroundSync = b.withheld.backgroundSync
 		b.gather.begin(n, b.open.Requests, now)
 	}
 }
 
-// Incarnated passes on the machine's answer to an entry of Options.Incarnate. Only the goroutine that applies may call it, at that entry's place.
+// Incarnated passes on the machine's answer to an entry made by Options.Incarnate. Only the apply goroutine may call it, at that entry's position in the log.
 func (b *Batcher[L]) Incarnated(nonce, incarnation uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case nonce != b.claim.nonce && !b.claim.wanted:
-		// An old request for an incarnation, perhaps from before a restart, was applied now. It voids the present one.
-		b.wantIncarnation()
+	case nonce != b.incarnationRequest.nonce && !b.incarnationRequest.pending:
+		// An old request for an incarnation, perhaps from before a restart, was applied now. It invalidates the current incarnation.
+		b.requestIncarnation()
 		b.pump()
 		return
-	case nonce != b.claim.nonce || incarnation == b.incarnation:
+	case nonce != b.incarnationRequest.nonce || incarnation == b.incarnation:
 		return
 	}
 	first := b.incarnation == 0 && !stopped(b.ready)
 	b.incarnation, b.number = incarnation, 0
-	b.claim.wanted = false
-	b.voidFlight()
+	b.incarnationRequest.pending = false
+	b.requeueInFlight()
 	if first {
 		close(b.ready)
 	}
 	b.pump()
 }
 
-// Recovered must be called when the machine's state was replaced by a snapshot. The receipt of this node in it is (incarnation, number).
+// Recovered must be called when the machine's state was replaced by a snapshot. The snapshot's receipt for this node is (incarnation, number).
 //
 //	(1, 7) is in flight, the snapshot has (1, 7): it was applied, and the replies are lost
-//	(1, 7) is in flight, the snapshot has (1, 6): it may be yet
-//	(1, 7) is in flight, the snapshot has (2, 0): its fate is unknown, so it must not be proposed in another incarnation
+//	(1, 7) is in flight, the snapshot has (1, 6): it may still be applied
+//	(1, 7) is in flight, the snapshot has (2, 0): its outcome is unknown, so it must not be proposed in another incarnation
 func (b *Batcher[L]) Recovered(incarnation, number uint64) {
 	b.mu.Lock()
-	var ended []*Batch[L]
-	var fates []error
-	b.flight = slices.DeleteFunc(b.flight, func(f *Batch[L]) bool {
-		var fate error
+	var decided []*Batch[L]
+	var outcomes []error
+	b.inFlight = slices.DeleteFunc(b.inFlight, func(f *Batch[L]) bool {
+		var outcome error
 		switch {
-		case f.header.Incarnation != incarnation && f.verdict() == ErrUnknown:
-			fate = ErrUnknown
+		case f.header.Incarnation != incarnation && f.abandonError() == ErrUnknown:
+			outcome = ErrUnknown
 		case f.header.Incarnation == incarnation && f.header.Number <= number:
-			fate = ErrReplyLost
+			outcome = ErrReplyLost
 		default:
 			return false
 		}
-		ended, fates = append(ended, f), append(fates, fate)
+		decided, outcomes = append(decided, f), append(outcomes, outcome)
 		return true
 	})
-	if b.incarnation != incarnation && !b.claim.wanted {
-		b.wantIncarnation()
+	if b.incarnation != incarnation && !b.incarnationRequest.pending {
+		b.requestIncarnation()
 	}
 	b.pump()
 	b.mu.Unlock()
-	for i, f := range ended {
-		b.decide(f, fates[i])
+	for i, f := range decided {
+		b.decide(f, outcomes[i])
 	}
 }
 
@@ -325,7 +314,7 @@ func (b *Batcher[L]) Ready() <-chan struct{} { return b.ready }
 func (b *Batcher[L]) Backlog() (requests, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, list := range [][]*Batch[L]{b.flight, b.waiting, {b.open}} {
+	for _, list := range [][]*Batch[L]{b.inFlight, b.waiting, {b.open}} {
 		for _, x := range list {
 			requests += x.Requests
 			bytes += len(x.Body)
@@ -334,11 +323,10 @@ func (b *Batcher[L]) Backlog() (requests, bytes int) {
 	return requests, bytes
 }
 
-// Busy reports that writes should be refused: so many wait here, or are in the log and not applied yet, that another one would hardly be answered in
-// time. It changes at each tick.
+// Busy reports whether writes should be refused: so many are waiting here, or are in the log and not applied yet, that another one would hardly be answered in time. It is updated at each tick.
 func (b *Batcher[L]) Busy() bool { return b.busy.Load() }
 
-// Pace tells what happens to a request that is appended now.
+// Pace says what happens to a request that is appended now.
 type Pace int32
 
 const (
@@ -346,19 +334,19 @@ const (
 	Ready Pace = iota
 	// Gathering: it waits for other requests that are expected.
 	Gathering
-	// Flying: it waits until the batch in flight is applied, with only a few others.
-	Flying
+	// InFlight: it waits, with only a few others, until the batch in flight is applied.
+	InFlight
 )
 
-// Pace returns the present pace.
+// Pace returns the current pace.
 func (b *Batcher[L]) Pace() Pace { return Pace(b.pace.Load()) }
 
 // Counts are a batcher's counters since it was made.
 type Counts struct {
 	Batches, Requests uint64        // applied
-	Again             uint64        // proposals of bytes proposed before
-	GivenUp           uint64        // batches decided with ErrUnknown or ErrNotApplied
-	Incarnation       uint64        // the present one
+	Retries           uint64        // proposals of bytes proposed before
+	Abandoned         uint64        // batches decided with ErrUnknown or ErrNotApplied
+	Incarnation       uint64        // the current one
 	Commit            time.Duration // moving average from proposal to applied
 }
 
@@ -367,7 +355,7 @@ func (b *Batcher[L]) Counts() Counts {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.counts
-	c.Incarnation, c.Commit = b.incarnation, b.gather.commit
+	c.Incarnation, c.Commit = b.incarnation, b.gather.commitTime
 	return c
 }
 
@@ -379,7 +367,7 @@ func (b *Batcher[L]) Drain(ctx context.Context) error {
 		return nil
 	}
 	done := make(chan struct{})
-	b.idle = append(b.idle, done)
+	b.drainWaiters = append(b.drainWaiters, done)
 	b.mu.Unlock()
 	select {
 	case <-done:
@@ -399,13 +387,13 @@ func (b *Batcher[L]) Close() {
 	b.closed = true
 	b.gather.stop()
 	close(b.stop)
-	b.close()
+	b.abandonAll()
 	b.ticker.Wait()
 }
 
-// close decides all batches except the one being applied. The caller holds mu, and close releases it.
-func (b *Batcher[L]) close() {
-	given := b.give(func(*Batch[L]) bool { return true })
+// abandonAll decides all batches except the one being applied. The caller holds mu, and abandonAll releases it.
+func (b *Batcher[L]) abandonAll() {
+	abandoned := b.abandon(func(*Batch[L]) bool { return true })
 	b.mu.Unlock()
-	b.decideAll(given)
+	b.decideAll(abandoned)
 }

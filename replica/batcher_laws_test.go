@@ -28,7 +28,7 @@ func TestBatcherLaws(t *testing.T) {
 					term += uint64(chance.IntN(2))
 					x.elect(term, chance.IntN(3) > 0)
 				case 4, 5:
-					switch n := len(x.held); {
+					switch n := len(x.pending); {
 					case n > 0 && chance.IntN(10) == 0:
 						x.skip(1 + chance.IntN(n))
 					case n > 0:
@@ -38,15 +38,15 @@ func TestBatcherLaws(t *testing.T) {
 					x.pass(time.Duration(chance.IntN(20)) * time.Millisecond)
 				}
 			}
-			for len(x.held) > 0 {
-				x.release(chance.IntN(len(x.held)), chance.IntN(3) > 0)
+			for len(x.pending) > 0 {
+				x.release(chance.IntN(len(x.pending)), chance.IntN(3) > 0)
 			}
 			x.treat = func() treatment { return commit }
 			x.elect(term+1, true)
 			for range 100 {
 				x.pass(10 * time.Millisecond)
 			}
-			x.judge()
+			x.check()
 			if t.Failed() {
 				t.FailNow()
 			}

@@ -13,7 +13,7 @@ type fakeLog struct {
 	b       *Batcher[*local]
 	leader  Leader
 	hook    func(Leader)
-	held    []heldProposal // not committed yet, perhaps never
+	pending []pendingProposal // not committed yet, perhaps never
 	treat   func() treatment
 	receipt struct{ incarnation, number uint64 }
 	dedupe  bool // the machine grants one incarnation per nonce
@@ -28,7 +28,7 @@ type fakeLog struct {
 	timeout time.Duration // of the last proposal
 }
 
-type heldProposal struct {
+type pendingProposal struct {
 	data []byte
 	done func(error) // nil: already answered
 }
@@ -43,7 +43,7 @@ const (
 	holdLost                  // reported as unknown, and applied later or never
 )
 
-// local is the data that the tests store beside a batch.
+// local is the data that the tests attach to a batch.
 type local struct{ applied bool }
 
 // message is an entry of the tests.
@@ -55,10 +55,10 @@ type message struct {
 
 func (l *fakeLog) ID() uint64                 { return 7 }
 func (l *fakeLog) Leader() Leader             { return l.leader }
-func (l *fakeLog) behind() uint64             { return l.lag }
-func (l *fakeLog) unsynced() bool             { return l.syncing }
-func (l *fakeLog) writing() bool              { return l.syncing }
-func (l *fakeLog) gathered(int)               {}
+func (l *fakeLog) applyLag() uint64           { return l.lag }
+func (l *fakeLog) hasUnsyncedApplied() bool   { return l.syncing }
+func (l *fakeLog) syncInProgress() bool       { return l.syncing }
+func (l *fakeLog) setProposalSize(int)        {}
 func (l *fakeLog) onLeader(hook func(Leader)) { l.hook = hook }
 func (l *fakeLog) elect(term uint64, known bool) {
 	l.leader = Leader{Term: term, Known: known}
@@ -76,17 +76,17 @@ func (l *fakeLog) propose(data []byte, timeout time.Duration, done func(error)) 
 	case lose:
 		done(ErrUnknown)
 	case hold:
-		l.held = append(l.held, heldProposal{data, done})
+		l.pending = append(l.pending, pendingProposal{data, done})
 	case holdLost:
-		l.held = append(l.held, heldProposal{data, nil})
+		l.pending = append(l.pending, pendingProposal{data, nil})
 		done(ErrUnknown)
 	}
 }
 
-// skip commits n held proposals while this node is away, and then gives it a snapshot that includes them.
+// skip commits n pending proposals while this node is away, and then gives it a snapshot that includes them.
 func (l *fakeLog) skip(n int) {
-	skipped := slices.Clone(l.held[:n])
-	l.held = slices.Delete(l.held, 0, n)
+	skipped := slices.Clone(l.pending[:n])
+	l.pending = slices.Delete(l.pending, 0, n)
 	l.away = true
 	for _, h := range skipped {
 		l.apply(h.data)
@@ -100,10 +100,10 @@ func (l *fakeLog) skip(n int) {
 	}
 }
 
-// release commits or loses a held proposal.
+// release commits or loses a pending proposal.
 func (l *fakeLog) release(i int, applied bool) {
-	h := l.held[i]
-	l.held = slices.Delete(l.held, i, i+1)
+	h := l.pending[i]
+	l.pending = slices.Delete(l.pending, i, i+1)
 	if applied {
 		l.apply(h.data)
 	}
@@ -221,8 +221,8 @@ func (x *bench) pass(d time.Duration) {
 	x.b.tick()
 }
 
-// judge compares the replies of clients with the requests that the machine applied.
-func (x *bench) judge() {
+// check compares the replies of clients with the requests that the machine applied.
+func (x *bench) check() {
 	x.t.Helper()
 	if !slices.IsSorted(x.applied) {
 		x.t.Errorf("applied in the order %v", x.applied)
@@ -234,9 +234,9 @@ func (x *bench) judge() {
 				times++
 			}
 		}
-		err, told := x.decided[request]
+		err, answered := x.decided[request]
 		switch {
-		case !told:
+		case !answered:
 			x.t.Errorf("request %d was never decided", request)
 		case (err == nil || errors.Is(err, ErrReplyLost)) && times != 1,
 			errors.Is(err, ErrNotApplied) && times != 0,

@@ -14,36 +14,36 @@ func TestBatcherGathersWhileInFlight(t *testing.T) {
 	x.request(1)
 	x.request(2)
 	x.request(3)
-	if len(x.held) != 1 {
-		t.Fatalf("%d proposals in flight, want 1", len(x.held))
+	if len(x.pending) != 1 {
+		t.Fatalf("%d proposals in flight, want 1", len(x.pending))
 	}
 	x.release(0, true)
-	if len(x.held) != 1 {
-		t.Fatalf("%d proposals after the first was applied, want 1", len(x.held))
+	if len(x.pending) != 1 {
+		t.Fatalf("%d proposals after the first was applied, want 1", len(x.pending))
 	}
 	x.release(0, true)
-	if want := []int{0, 1, 2, 3, 4, 5}; !slices.Equal(x.applied, want) || len(x.held) != 0 {
+	if want := []int{0, 1, 2, 3, 4, 5}; !slices.Equal(x.applied, want) || len(x.pending) != 0 {
 		t.Errorf("applied %v in two batches, want %v", x.applied, want)
 	}
-	x.judge()
+	x.check()
 }
 
-// TestBatcherProposesRidersAlone: a read behind the only write does not wait for another write.
-func TestBatcherProposesRidersAlone(t *testing.T) {
+// TestBatcherProposesOnlyInlineOps checks that a read after the only write does not wait for another write.
+func TestBatcherProposesOnlyInlineOps(t *testing.T) {
 	decided := 0
 	x := newBench(t, BatcherOptions[*local]{})
 	x.b.o.Decided = func(b *Batch[*local], err error) {
-		decided += b.Riders
+		decided += b.InlineOps
 		x.onDecided(b, err)
 	}
 	x.elect(1, true)
 	x.treat = func() treatment { return hold }
 	x.request(1)
-	x.b.Open().Riders++
+	x.b.Open().InlineOps++
 	x.b.Done()
 	x.release(0, true)
-	if len(x.held) != 1 {
-		t.Fatalf("%d proposals after the write was applied, want 1 for who rides behind it", len(x.held))
+	if len(x.pending) != 1 {
+		t.Fatalf("%d proposals after the write was applied, want 1 for who rides behind it", len(x.pending))
 	}
 	x.release(0, true)
 	if decided != 1 || !slices.Equal(x.applied, []int{0}) || !x.b.empty() {
@@ -51,10 +51,10 @@ func TestBatcherProposesRidersAlone(t *testing.T) {
 	}
 	x.b.Open()
 	x.b.Done()
-	if len(x.held) != 0 {
+	if len(x.pending) != 0 {
 		t.Error("a batch that nobody waits for was proposed")
 	}
-	x.judge()
+	x.check()
 }
 
 func TestBatcherBoundsBatches(t *testing.T) {
@@ -67,9 +67,9 @@ func TestBatcherBoundsBatches(t *testing.T) {
 	}
 	x.request(20) // larger than a batch may be, so it is alone in one
 	x.request(1)
-	for len(x.held) > 0 {
+	for len(x.pending) > 0 {
 		var m message
-		if err := json.Unmarshal(x.held[0].data, &m); err != nil {
+		if err := json.Unmarshal(x.pending[0].data, &m); err != nil {
 			t.Fatal(err)
 		}
 		if m.Header.Count != len(m.Requests) {
@@ -81,7 +81,7 @@ func TestBatcherBoundsBatches(t *testing.T) {
 	if want := []int{1, 4, 4, 20, 1}; !slices.Equal(counts, want) {
 		t.Errorf("batches of %v requests, want %v", counts, want)
 	}
-	x.judge()
+	x.check()
 }
 
 // TestLargeBatchHasLonger: otherwise a large batch would be proposed again while it is still on its way.
@@ -110,5 +110,5 @@ func TestBatcherClose(t *testing.T) {
 		t.Errorf("decided %v, want unknown, not applied, not applied", x.decided)
 	}
 	x.release(0, true)
-	x.judge()
+	x.check()
 }

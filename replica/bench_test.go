@@ -102,7 +102,7 @@ func (p *pair) Apply(entries iter.Seq2[uint64, []byte]) error {
 	return nil
 }
 
-// write sends one request and waits for its fate.
+// write sends one request and waits for its outcome.
 func (p *pair) write(c chan error, body []byte) error {
 	p.enqueue(c, body)
 	return <-c
@@ -157,7 +157,7 @@ func benchmarkWrites(b *testing.B, clients int, o BatcherOptions[*waiters]) {
 	b.ReportMetric(float64(b.N)/float64(p.batches.Load()-before), "requests/batch")
 }
 
-// BenchmarkPipelines has two event loops. Each appends sixteen requests a turn, and waits for the replies of a turn two hundred turns later.
+// BenchmarkPipelines has two event loops. Each appends sixteen requests per iteration, and waits for the replies of an iteration two hundred iterations later.
 func BenchmarkPipelines(b *testing.B) {
 	p := newPair(b, BatcherOptions[*waiters]{})
 	body := make([]byte, 100)

@@ -7,7 +7,7 @@ import (
 
 // TestBusy: the batcher is busy while too many batches wait, or too many entries are not applied.
 func TestBusy(t *testing.T) {
-	x := newBench(t, BatcherOptions[*local]{WaitingMax: 3, BehindMax: 10, MaxRequests: 2, Overlap: -1})
+	x := newBench(t, BatcherOptions[*local]{WaitingMax: 3, ApplyLagMax: 10, MaxRequests: 2, Overlap: -1})
 	x.elect(1, true)
 	x.treat = func() treatment { return hold }
 	expect := func(when string, want bool) {
@@ -24,7 +24,7 @@ func TestBusy(t *testing.T) {
 	}
 	x.request(2) // the batch before it is full now, and the third that waits
 	expect("with three that wait", true)
-	for len(x.held) > 0 {
+	for len(x.pending) > 0 {
 		x.release(0, true)
 	}
 	expect("when all are applied", false)
@@ -34,5 +34,5 @@ func TestBusy(t *testing.T) {
 			t.Fatalf("by %d entries", lag)
 		}
 	}
-	x.judge()
+	x.check()
 }

@@ -21,30 +21,28 @@ const (
 	compactTimeout = 2 * time.Minute
 )
 
-// errPassedOver: nothing was applied since the last snapshot, or that one is still waiting, for example while another is sent to a member.
-var errPassedOver = errors.New("replica: dragonboat passed the snapshot over")
+// errSnapshotSkipped means that nothing was applied since the last snapshot, or that the last one is still pending, for example while another is being sent to a member.
+var errSnapshotSkipped = errors.New("replica: dragonboat passed the snapshot over")
 
-// compactor bounds the log. dragonboat counts entries, but ours have any size between a hundred bytes and half a gigabyte, so this counts bytes. When
-// enough were applied, the machine is flushed and dragonboat asked for a snapshot. For an on-disk machine that is a note of the index, without data.
-// Then dragonboat drops the log in front of it.
+// compactor bounds the log. dragonboat counts entries, but ours range from a hundred bytes to half a gigabyte, so the compactor counts bytes. When enough were applied, it flushes the machine and asks dragonboat for a snapshot. For an on-disk machine that only records the index, without data. Then dragonboat truncates the log before it.
 type compactor struct {
-	r    *Replica
-	wake chan struct{}
-	ask  chan chan error
-	free func() uint64 // free bytes on the disk
+	r        *Replica
+	wake     chan struct{}
+	requests chan chan error
+	freeDisk func() uint64 // free bytes on the disk
 
-	mu    sync.Mutex
-	total uint64 // bytes applied since the start
-	done  uint64 // total at the last compaction
-	asked bool   // wake was sent for the bytes since then; after a failure the next attempt waits for CompactEvery
-	marks []mark // ascending; where in the log the last KeepBytes begin
-	needs needs
+	mu                sync.Mutex
+	total             uint64 // bytes applied since startup
+	totalAtCompaction uint64 // total at the last compaction
+	wakeSent          bool   // wake was sent for the bytes since then; after a failure the next attempt waits for CompactEvery
+	marks             []mark // ascending; where in the log the last KeepBytes begin
+	retention         logRetention
 }
 
 type mark struct{ index, total uint64 }
 
 func newCompactor(r *Replica) *compactor {
-	return &compactor{r: r, wake: make(chan struct{}, 1), ask: make(chan chan error), free: r.freeDisk}
+	return &compactor{r: r, wake: make(chan struct{}, 1), requests: make(chan chan error), freeDisk: r.freeDisk}
 }
 
 // freeDisk returns no limit if the file system does not report one.
@@ -68,12 +66,12 @@ func (c *compactor) appliedBatch(last uint64, bytes int) {
 	c.mu.Unlock()
 }
 
-// wakeIfDue needs mu.
+// wakeIfDue wakes the compactor if enough was applied. The caller holds mu.
 func (c *compactor) wakeIfDue() {
-	if c.asked || c.total-c.done < c.r.opts.CompactBytes {
+	if c.wakeSent || c.total-c.totalAtCompaction < c.r.opts.CompactBytes {
 		return
 	}
-	c.asked = true
+	c.wakeSent = true
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -85,7 +83,7 @@ func (c *compactor) wakeIfDue() {
 func (r *Replica) Snapshot() error {
 	answer := make(chan error, 1)
 	select {
-	case r.compactor.ask <- answer:
+	case r.compactor.requests <- answer:
 	case <-r.stop:
 		return ErrClosed
 	}
@@ -100,23 +98,23 @@ func (r *Replica) Snapshot() error {
 func (c *compactor) run() {
 	every := time.NewTicker(c.r.opts.CompactEvery)
 	defer every.Stop()
-	owed := false // entries that members may need were to be removed, but were not
+	forcePending := false // a compaction that should have removed entries which members may need has failed
 	for {
 		var answer chan error
 		select {
 		case <-c.r.stop:
 			return
-		case answer = <-c.ask:
+		case answer = <-c.requests:
 		case <-c.wake:
 		case <-every.C:
 			if !c.grown() {
 				continue
 			}
 		}
-		all := answer != nil || owed
+		all := answer != nil || forcePending
 		err := c.compact(all)
-		owed = all && err != nil && c.needs.any.Load()
-		if err == errPassedOver {
+		forcePending = all && err != nil && c.retention.active.Load()
+		if err == errSnapshotSkipped {
 			err = nil // the machine is durable nevertheless
 		}
 		if answer != nil {
@@ -130,7 +128,7 @@ func (c *compactor) run() {
 func (c *compactor) grown() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.total > c.done
+	return c.total > c.totalAtCompaction
 }
 
 func (c *compactor) compact(all bool) error {
@@ -142,11 +140,11 @@ func (c *compactor) compact(all bool) error {
 	if err != nil {
 		return err
 	}
-	if err = c.await(state); err != nil && err != errPassedOver {
+	if err = c.await(state); err != nil && err != errSnapshotSkipped {
 		return err
 	}
 	c.mu.Lock()
-	c.done, c.asked = total, false
+	c.totalAtCompaction, c.wakeSent = total, false
 	c.wakeIfDue()
 	c.mu.Unlock()
 	return err
@@ -174,7 +172,7 @@ func (c *compactor) flush() error {
 func (c *compactor) plan(all bool) (total uint64, option dragonboat.SnapshotOption) {
 	needed := uint64(math.MaxUint64)
 	if !all {
-		needed = c.needed()
+		needed = c.firstNeededIndex()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,7 +202,7 @@ func (c *compactor) await(state *dragonboat.RequestState) error {
 		case result.Completed():
 			return nil
 		case result.Rejected():
-			return errPassedOver
+			return errSnapshotSkipped
 		default:
 			return errors.New("replica: dragonboat gave the snapshot up")
 		}

@@ -8,12 +8,10 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// sendDirectly makes dragonboat's node write messages on the goroutine that made them, if that need not wait; see raftwire.Transport.Send. dragonboat
-// has no option for that, so this replaces the function by which its node sends. It does so when the machine is opened, since the node sends nothing
-// before.
+// hookSend makes dragonboat's node write messages on the goroutine that produced them, if that does not block; see raftwire.Transport.Send. dragonboat has no option for that, so this replaces the function through which its node sends. It is called when the machine is opened, since the node sends nothing earlier.
 //
-// If a newer dragonboat has other fields, messages take the longer way, and TestMessagesAreSentDirectly fails.
-func (r *Replica) sendDirectly() {
+// If a newer dragonboat has other fields, messages take the slower path, and TestMessagesAreSentDirectly fails.
+func (r *Replica) hookSend() {
 	user, err := r.nodeHost.GetNodeUser(shardID)
 	if err != nil {
 		return
@@ -22,44 +20,44 @@ func (r *Replica) sendDirectly() {
 	if !ok {
 		return
 	}
-	through := *send
-	r.silence.watched.Store(true)
-	now := func(m raftpb.Message) {
+	viaDragonboat := *send
+	r.singleNode.sendHooked.Store(true)
+	sendNow := func(m raftpb.Message) {
 		if !r.wire.Send(&m) {
-			through(m)
+			viaDragonboat(m)
 		}
 	}
-	r.commits.send = func(m raftpb.Message) {
+	r.commitDelayer.send = func(m raftpb.Message) {
 		r.calls.RLock()
 		defer r.calls.RUnlock()
 		if !r.calls.closed {
-			now(m)
+			sendNow(m)
 		}
 	}
 	r.send = func(m raftpb.Message) {
-		if !r.commits.hold(&m) {
-			now(m)
+		if !r.commitDelayer.delay(&m) {
+			sendNow(m)
 		}
 	}
 	*send = func(m raftpb.Message) {
-		r.silence.spoke(r.awaitSync)
+		r.singleNode.beforeSend(r.awaitSync)
 		if m.Type == raftpb.InstallSnapshot {
-			r.compactor.snapshotTo(m.To)
+			r.compactor.retainFor(m.To)
 		}
-		if !r.ownDisk.hold(&m) {
+		if !r.saveBarrier.delay(&m) {
 			r.send(m)
 		}
 	}
 }
 
-// saved is told the last entry that Raft's log has on the disk.
-func (r *Replica) saved(updates []raftpb.Update) {
-	for _, m := range r.ownDisk.has(updates) {
+// onSaved is called with the updates that the Raft log has written to disk.
+func (r *Replica) onSaved(updates []raftpb.Update) {
+	for _, m := range r.saveBarrier.release(updates) {
 		r.send(m)
 	}
 }
 
-// sendFunc is dragonboat's variable that holds the function.
+// sendFunc returns a pointer to the field that holds dragonboat's send function.
 func sendFunc(user dragonboat.INodeUser) (*func(raftpb.Message), bool) {
 	v := reflect.ValueOf(user)
 	for _, name := range []string{"node", "sendRaftMessage"} {

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	diskSamples = 16
-	diskLeast   = 5 // samples that say something
-	diskFresh   = 10 * time.Second
+	diskSamples      = 16
+	diskSamplesMin   = 5 // samples needed for a meaningful result
+	diskSampleAgeMax = 10 * time.Second
 )
 
 // diskWatch measures how long it takes to save entries on this node's disk.
@@ -27,34 +27,34 @@ type diskSave struct {
 	took  time.Duration
 }
 
-func (w *diskWatch) note(s diskSave) {
+func (w *diskWatch) record(s diskSave) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.saves[w.next] = s
 	w.next = (w.next + 1) % len(w.saves)
 }
 
-// typical returns the median of the saves of the last seconds, or 0 if there were too few. The median ignores single slow saves.
-func (w *diskWatch) typical(now time.Time) time.Duration {
+// median returns the median duration of the saves of the last seconds, or 0 if there were too few. The median ignores single slow saves.
+func (w *diskWatch) median(now time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var took []time.Duration
 	for _, s := range w.saves {
-		if s.took > 0 && now.Sub(s.ended) < diskFresh {
+		if s.took > 0 && now.Sub(s.ended) < diskSampleAgeMax {
 			took = append(took, s.took)
 		}
 	}
-	if len(took) < diskLeast {
+	if len(took) < diskSamplesMin {
 		return 0
 	}
 	slices.Sort(took)
 	return took[len(took)/2]
 }
 
-// DiskTime returns how long a batch of entries took recently to be on this node's disk, or 0 if there were few. Any goroutine may call it.
-func (r *Replica) DiskTime() time.Duration { return r.disk.typical(time.Now()) }
+// DiskTime returns how long it recently took to save a batch of entries on this node's disk, or 0 if there were too few. Any goroutine may call it.
+func (r *Replica) DiskTime() time.Duration { return r.disk.median(time.Now()) }
 
-// watchedLog reports saves of entries to a diskWatch, and all saves to others.
+// watchedLog reports saves of entries to a diskWatch, and all saves to a callback.
 type watchedLog struct {
 	raftio.ILogDB
 	watch *diskWatch
@@ -78,9 +78,9 @@ func (l *watchedLog) save(updates []pb.Update, worker uint64) error {
 	if !entries {
 		return l.ILogDB.SaveRaftState(updates, worker)
 	}
-	began := time.Now()
+	start := time.Now()
 	err := l.ILogDB.SaveRaftState(updates, worker)
 	ended := time.Now()
-	l.watch.note(diskSave{ended, ended.Sub(began)})
+	l.watch.record(diskSave{ended, ended.Sub(start)})
 	return err
 }

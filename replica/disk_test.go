@@ -12,21 +12,21 @@ func TestDiskWatch(t *testing.T) {
 	save := func(n int, took time.Duration) {
 		for range n {
 			at = at.Add(took)
-			w.note(diskSave{at, took})
+			w.record(diskSave{at, took})
 		}
 	}
 	want := func(now time.Time, want time.Duration) {
 		t.Helper()
-		if got := w.typical(now); got != want {
+		if got := w.median(now); got != want {
 			t.Errorf("typical = %s, want %s", got, want)
 		}
 	}
 	want(at, 0)
-	save(diskLeast-1, time.Millisecond)
+	save(diskSamplesMin-1, time.Millisecond)
 	want(at, 0)
 	save(1, time.Second)
 	want(at, time.Millisecond) // one slow save among others does not count
 	save(diskSamples, 200*time.Millisecond)
 	want(at, 200*time.Millisecond)
-	want(at.Add(diskFresh), 0) // nothing is known of a disk without writes
+	want(at.Add(diskSampleAgeMax), 0) // nothing is known of a disk without writes
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/lni/vfs"
 )
 
-// These tests hold single conditions whose wrong forms no other test notices.
+// These tests check single conditions whose mutations no other test detects.
 
-// TestOwnDiskKeepsOrder: behind a message that waits for the disk all others wait too, or a member would get them in another order.
+// TestOwnDiskKeepsOrder checks that all messages after one that waits for the disk wait too. Otherwise a member would get them out of order.
 func TestOwnDiskKeepsOrder(t *testing.T) {
-	d := ownDisk{saved: 5}
+	d := saveBarrier{saved: 5}
 	for i, c := range []struct {
 		message raftpb.Message
 		waits   bool
@@ -23,12 +23,12 @@ func TestOwnDiskKeepsOrder(t *testing.T) {
 		{raftpb.Message{Type: raftpb.Replicate, Commit: 5}, true},
 		{raftpb.Message{Type: raftpb.Heartbeat, Commit: 6}, false},
 	} {
-		if got := d.hold(&c.message); got != c.waits {
+		if got := d.delay(&c.message); got != c.waits {
 			t.Errorf("message %d waits: %v, want %v", i, got, c.waits)
 		}
 	}
-	free := d.has([]raftpb.Update{{EntriesToSave: []raftpb.Entry{{Index: 6}}}})
-	if len(free) != 2 || free[0].Commit != 6 || d.hold(&raftpb.Message{Type: raftpb.Replicate, Commit: 6}) {
+	free := d.release([]raftpb.Update{{EntriesToSave: []raftpb.Entry{{Index: 6}}}})
+	if len(free) != 2 || free[0].Commit != 6 || d.delay(&raftpb.Message{Type: raftpb.Replicate, Commit: 6}) {
 		t.Errorf("when entry 6 is saved %v may leave", free)
 	}
 }
@@ -36,7 +36,7 @@ func TestOwnDiskKeepsOrder(t *testing.T) {
 // TestIdentityIsSynced: a loss of power leaves the file as it was written.
 func TestIdentityIsSynced(t *testing.T) {
 	fs := vfs.NewStrictMem()
-	h := &home{fs: fs, dir: "/raft"}
+	h := &raftDir{fs: fs, dir: "/raft"}
 	if err := errors.Join(fs.MkdirAll(h.dir, 0o700), h.syncDir("/"), h.write(identityName, []byte("x"))); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func (l entryLog) Entries(low, high, _ uint64) ([]raftpb.Entry, error) {
 // TestLastCommittedCommand: the entry at the commit index is committed.
 func TestLastCommittedCommand(t *testing.T) {
 	log := entryLog{entries: []raftpb.Entry{{Index: 1, Cmd: []byte("a")}, {Index: 2, Cmd: []byte("b")}, {Index: 3, Cmd: []byte("c")}}}
-	if known, behind, err := commands(log, 1, 3, 2); known != 2 || len(behind) != 1 || behind[0].Index != 3 || err != nil {
+	if known, behind, err := scanCommands(log, 1, 3, 2); known != 2 || len(behind) != 1 || behind[0].Index != 3 || err != nil {
 		t.Errorf("committed up to %d, behind that %v, %v, want 2, and 3 behind it", known, behind, err)
 	}
 }

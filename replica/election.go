@@ -10,22 +10,19 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-const hurryMax = 100 // attempts, one per tick, before a lone voter waits for the election timeout
+const soleVoterAttemptsMax = 100 // attempts, one per tick, before a sole voter waits for the election timeout
 
-// hurry makes the only voter of a group leader at once. In Raft a node first waits for an election timeout, in case there is a leader. A lone voter
-// would spend the better part of a second of each start on that.
+// electSoleVoter makes the only voter of a group the leader at once. In Raft a node first waits for an election timeout, in case there is a leader. A sole voter would spend most of a second of each startup on that.
 //
-// It sends TimeoutNow, which Raft has for the transfer of leadership. That message makes a node ask for votes now, and is safe at any node and time:
-// Raft's thesis compares it to a clock that jumps. dragonboat has no call for it, so this uses a field of its node. If a newer dragonboat has other
-// fields, a start takes longer, and TestLoneVoterLeadsAtOnce fails.
-func (r *Replica) hurry() {
+// It sends TimeoutNow, Raft's message for leadership transfer. That message makes a node start an election now, and is safe at any node and time: the Raft thesis compares it to a clock that jumps. dragonboat has no API for it, so this uses a field of its node. If a newer dragonboat has other fields, startup takes longer, and TestLoneVoterLeadsAtOnce fails.
+func (r *Replica) electSoleVoter() {
 	messages, ok := messageQueue(r.user)
 	if !ok {
 		return
 	}
 	tick := time.NewTicker(r.opts.Tick)
 	defer tick.Stop()
-	for range hurryMax {
+	for range soleVoterAttemptsMax {
 		select {
 		case <-tick.C:
 		case <-r.stop:
@@ -34,26 +31,24 @@ func (r *Replica) hurry() {
 		if r.Leader().Known {
 			return
 		}
-		if r.alone() {
+		if r.isSoleMember() {
 			messages.Add(raftpb.Message{Type: raftpb.TimeoutNow, ShardID: shardID, From: r.id.node, To: r.id.node})
 		}
 	}
 }
 
-// alone reports that this node is certainly the only member. The membership that it has applied is not enough: the first node of any group is alone
-// in the first entries of its log, and sees that while it replays them. It must have applied its whole log, since only an entry in that log can add a
-// node to a group of one.
-func (r *Replica) alone() bool {
+// isSoleMember reports whether this node is certainly the only member. The applied membership is not enough: the first node of any group is the only member in the first entries of its log, and sees that while it replays them. It must have applied its whole log, since only an entry in that log can add a node to a group of one.
+func (r *Replica) isSoleMember() bool {
 	applied, ok := appliedByRaft(r.user)
 	log, err := r.nodeHost.GetLogReader(shardID)
 	if !ok || err != nil {
 		return false
 	}
 	_, last := log.GetRange()
-	return alone(r.id.node, applied, last, r.Membership())
+	return isSoleMember(r.id.node, applied, last, r.Membership())
 }
 
-func alone(node, applied, last uint64, m Membership) bool {
+func isSoleMember(node, applied, last uint64, m Membership) bool {
 	return applied == last && len(m.Learners) == 0 && slices.Equal(m.Voters, []uint64{node})
 }
 

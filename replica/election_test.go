@@ -10,7 +10,7 @@ import (
 	"github.com/lni/vfs"
 )
 
-func TestAlone(t *testing.T) {
+func TestIsSoleMember(t *testing.T) {
 	const self = 7
 	for _, test := range []struct {
 		what          string
@@ -27,7 +27,7 @@ func TestAlone(t *testing.T) {
 		{"not a member", 9, 9, Membership{Voters: []uint64{8}}, false},
 		{"nothing applied", 0, 0, Membership{}, false},
 	} {
-		if got := alone(self, test.applied, test.last, test.members); got != test.want {
+		if got := isSoleMember(self, test.applied, test.last, test.members); got != test.want {
 			t.Errorf("%s: alone = %v", test.what, got)
 		}
 	}

@@ -38,7 +38,7 @@ func (l systemListener) SnapshotReceived(s raftio.SnapshotInfo) {
 }
 
 // SnapshotRecovered is called when the machine has installed a snapshot.
-func (l systemListener) SnapshotRecovered(s raftio.SnapshotInfo) { l.r.skipTo(s.Index) }
+func (l systemListener) SnapshotRecovered(s raftio.SnapshotInfo) { l.r.advanceApplied(s.Index) }
 
 // The other events are not used.
 

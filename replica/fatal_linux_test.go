@@ -67,7 +67,7 @@ func playWriter(m Machine, dir string) {
 	for i := 0; ; i++ {
 		datum := fmt.Sprint(i, " ", strings.Repeat("x", 100<<10))
 		done := make(chan error, 1)
-		r.propose([]byte(datum), patience, func(err error) { done <- err })
+		r.propose([]byte(datum), testTimeout, func(err error) { done <- err })
 		if <-done == nil {
 			fmt.Println(i)
 		}
@@ -86,7 +86,7 @@ func playSmallDisk(dir string) {
 	}
 	writer := cast("writer", dir)
 	writer.Stderr = os.Stderr
-	told, _ := writer.Output()
+	acked, _ := writer.Output()
 	if writer.ProcessState.ExitCode() != exitFatal {
 		fmt.Println("the writer ended with", writer.ProcessState)
 		os.Exit(1)
@@ -107,14 +107,14 @@ func playSmallDisk(dir string) {
 		fmt.Println("read again:", err)
 		os.Exit(1)
 	}
-	lines := bufio.NewScanner(bytes.NewReader(told))
+	lines := bufio.NewScanner(bytes.NewReader(acked))
 	for lines.Scan() {
 		if !slices.ContainsFunc(m.log(), func(d string) bool { return strings.HasPrefix(d, lines.Text()+" ") }) {
 			fmt.Println("lost", lines.Text())
 			os.Exit(1)
 		}
 	}
-	fmt.Println("kept", bytes.Count(told, []byte("\n")))
+	fmt.Println("kept", bytes.Count(acked, []byte("\n")))
 	os.Exit(0)
 }
 

@@ -6,21 +6,17 @@ import "time"
 const (
 	defaultGatherFraction = 1
 	defaultGatherMax      = time.Millisecond
-	gatherLeast           = 8  // requests; with fewer clients nobody is made to wait
+	gatherRequestsMin     = 8  // with fewer requests, no client is made to wait
 	gatherSkipMax         = 64 // batches without gathering after it failed several times
 )
 
 // Gather makes batches larger when clients wait for one reply before they send the next request.
 //
-//	50 such clients; a batch of 25 decides; 25 requests of the others wait.
-//	Proposed at once, those make a batch of 25, and so on for ever: each batch
-//	waits for half of the clients. Held back for the few microseconds in which
-//	the first 25 send their next requests, it is a batch of 50, and the price of
-//	a commit is shared by twice as many.
+// Take 50 such clients. When a batch of 25 is decided, 25 requests of the other clients are waiting. If they are proposed at once, they make a batch of 25, and so on forever: each batch serves half of the clients. If they are delayed for the few microseconds in which the first 25 send their next requests, the batch has 50, and twice as many requests share the cost of a commit.
 //
-// The wait is a fraction of a commit's time at most. After a wait in vain there is none for a while.
+// The wait is at most a fraction of a commit's duration. After an unsuccessful wait there is none for a while.
 type Gather struct {
-	Fraction float64       // of the measured time of a commit; negative: never hold
+	Fraction float64       // of the measured duration of a commit; negative: never wait
 	Max      time.Duration // and never longer than this
 }
 
@@ -28,14 +24,14 @@ type Gather struct {
 // batcher's mu.
 type gatherer struct {
 	Gather
-	commit   time.Duration // moving average
-	beside   bool          // the log is synced beside
-	expected int           // requests that should be in the open batch soon
-	until    time.Duration // do not wait for them longer
-	armed    bool
-	timer    *time.Timer
-	skip     int // decided batches until the next attempt
-	misses   int
+	commitTime     time.Duration // moving average
+	backgroundSync bool          // the log is synced in the background
+	expected       int           // requests that should be in the open batch soon
+	until          time.Duration // deadline for those requests
+	armed          bool
+	timer          *time.Timer
+	skip           int // decided batches until the next attempt
+	misses         int
 }
 
 func (g *gatherer) init(o Gather, wake func()) {
@@ -48,8 +44,8 @@ func (g *gatherer) init(o Gather, wake func()) {
 	}
 }
 
-// measure notes how long a commit took.
-func (g *gatherer) measure(commit time.Duration) { g.commit += (commit - g.commit) / 8 }
+// measure records how long a commit took.
+func (g *gatherer) measure(commit time.Duration) { g.commitTime += (commit - g.commitTime) / 8 }
 
 // begin starts to gather. The clients of n requests have their replies now, and open requests of other clients are waiting.
 func (g *gatherer) begin(n, open int, now time.Duration) {
@@ -61,18 +57,18 @@ func (g *gatherer) begin(n, open int, now time.Duration) {
 		g.skip--
 		return
 	}
-	if n+open < gatherLeast {
+	if n+open < gatherRequestsMin {
 		return
 	}
 	g.expected = n + open - (n+open)/8
-	if g.beside { // half of the requests are written to the disk while the other half is read, so neither the clients nor this node stand still
+	if g.backgroundSync { // half of the requests are written to disk while the other half is read, so neither the clients nor this node are idle
 		g.expected = (n + open) / 2
 	}
-	g.until = now + min(g.Max, time.Duration(float64(g.commit)*g.Fraction))
+	g.until = now + min(g.Max, time.Duration(float64(g.commitTime)*g.Fraction))
 	g.armed = false
 }
 
-// enough reports whether a batch of that many requests should be proposed. If not, it arranges for another look in time.
+// enough reports whether a batch of that many requests should be proposed. If not, it sets a timer for the next check.
 func (g *gatherer) enough(requests int, now time.Duration) bool {
 	switch {
 	case g.expected == 0:

@@ -14,8 +14,8 @@ func TestGather(t *testing.T) {
 	for range 100 {
 		g.measure(200 * us) // commits take 200 us
 	}
-	if g.commit < 190*us || g.commit > 200*us {
-		t.Errorf("the average commit is %v, want about 200us", g.commit)
+	if g.commitTime < 190*us || g.commitTime > 200*us {
+		t.Errorf("the average commit is %v, want about 200us", g.commitTime)
 	}
 
 	g.begin(1, 0, 1000*us)
@@ -50,7 +50,7 @@ func TestGather(t *testing.T) {
 		t.Error("never held again")
 	}
 
-	g.misses, g.skip, g.beside = 0, 0, true
+	g.misses, g.skip, g.backgroundSync = 0, 0, true
 	g.begin(24, 24, 6000*us)
 	if g.enough(23, 6010*us) || !g.enough(24, 6020*us) {
 		t.Error("with the log synced beside, half are a batch, and no less")

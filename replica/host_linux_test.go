@@ -46,6 +46,6 @@ func TestOtherHost(t *testing.T) {
 	}
 	awaitLog(t, r, m, numbers(3))
 	mustClose(t, r)
-	r = mustOpen(t, o) // and back home
+	r = mustOpen(t, o) // and back on the original host
 	awaitLog(t, r, m, numbers(3))
 }

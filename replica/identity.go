@@ -24,14 +24,14 @@ const (
 	identityName = "identity"
 	lockName     = "redoubt.lock"
 	hostIDName   = "NODEHOST.ID"   // dragonboat's copy of the node's id
-	flagName     = "dragonboat.ds" // dragonboat's own record of how the directory was made
+	flagName     = "dragonboat.ds" // dragonboat's own record of how the directory was created
 	flagHashLen  = 8
 
 	identityFormat = 1
 	nodeIDBits     = 53 // a float64 holds such an id exactly, so it survives JSON and Lua
 )
 
-// identity names this node for ever. It is kept beside the log as text:
+// identity identifies this node permanently. It is stored next to the log as text:
 //
 //	redoubt-node 1
 //	node 4034522170823409
@@ -42,8 +42,7 @@ type identity struct {
 	state         state
 }
 
-// state tells how the node came to its cluster, which dragonboat needs at every start, and whether its first start was completed. Before that nothing
-// was acknowledged. So the rest of a first start that crashed is removed, since dragonboat refuses some of it, such as half-written flag files.
+// state says whether the node formed or joined its group, which dragonboat needs at every startup, and whether its first startup was completed. Nothing was acknowledged before that. So the remains of a first startup that crashed are removed, since dragonboat rejects some of them, such as half-written flag files.
 type state string
 
 const (
@@ -51,11 +50,11 @@ const (
 	formed  state = "formed"
 	joining state = "joining" // a group that exists
 	joined  state = "joined"
-	removed state = "removed" // from the group, for ever
+	removed state = "removed" // from the group, permanently
 )
 
-// complete returns the state after the first start.
-func (s state) complete() state {
+// completed returns the state after the first startup.
+func (s state) completed() state {
 	switch s {
 	case forming:
 		return formed
@@ -65,7 +64,7 @@ func (s state) complete() state {
 	return s
 }
 
-func (s state) known() bool {
+func (s state) valid() bool {
 	return s == forming || s == formed || s == joining || s == joined || s == removed
 }
 
@@ -85,7 +84,7 @@ func newIdentity(cluster uint64) identity {
 	return identity{node: newID(), cluster: newID(), state: forming}
 }
 
-// newID returns a random id. A counter would be lost with the disk that holds it, and would give ids again.
+// newID returns a random id. A counter would be lost with the disk that holds it, and would then reuse ids.
 func newID() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -108,14 +107,14 @@ func parseIdentity(text []byte) (id identity, err error) {
 	if _, err := fmt.Fscanf(in, "node %d\ncluster %d\nstate %s\n", &id.node, &id.cluster, &id.state); err != nil {
 		return identity{}, ErrDamaged
 	}
-	if id.node == 0 || id.cluster == 0 || !id.state.known() {
+	if id.node == 0 || id.cluster == 0 || !id.state.valid() {
 		return identity{}, ErrDamaged
 	}
 	return id, nil
 }
 
-// home is the raft directory: dragonboat's NodeHostDir and our identity in it.
-type home struct {
+// raftDir is the raft directory: dragonboat's NodeHostDir and our identity in it.
+type raftDir struct {
 	fs   vfs.FS
 	dir  string
 	lock io.Closer
@@ -127,9 +126,9 @@ type Identity struct {
 	Fresh         bool // the first start was not completed, or there was none
 }
 
-// ReadIdentity reads the identity in a raft directory that no replica has open. It is false if there is none.
+// ReadIdentity reads the identity in a raft directory that no replica has open. It returns false if there is none.
 func ReadIdentity(dir string) (Identity, bool, error) {
-	h := &home{fs: vfs.Default, dir: dir}
+	h := &raftDir{fs: vfs.Default, dir: dir}
 	text, err := h.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
 		return Identity{Fresh: true}, false, nil
@@ -141,12 +140,12 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 	if err != nil {
 		return Identity{}, false, fmt.Errorf("%w: %s", err, h.path(identityName))
 	}
-	return Identity{Node: id.node, Cluster: id.cluster, Fresh: id.state != id.state.complete()}, true, nil
+	return Identity{Node: id.node, Cluster: id.cluster, Fresh: id.state != id.state.completed()}, true, nil
 }
 
-// openHome makes the directory if it is missing, and locks it. Nothing in it may be read or moved while another process uses it.
-func openHome(fs vfs.FS, dir string) (*home, error) {
-	h := &home{fs: fs, dir: dir}
+// openRaftDir makes the directory if it is missing, and locks it. Nothing in it may be read or moved while another process uses it.
+func openRaftDir(fs vfs.FS, dir string) (*raftDir, error) {
+	h := &raftDir{fs: fs, dir: dir}
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("replica: create %s: %w", dir, err)
 	}
@@ -163,16 +162,16 @@ func openHome(fs vfs.FS, dir string) (*home, error) {
 	return h, nil
 }
 
-func (h *home) close() error { return h.lock.Close() }
+func (h *raftDir) close() error { return h.lock.Close() }
 
-func (h *home) path(name string) string { return h.fs.PathJoin(h.dir, name) }
+func (h *raftDir) path(name string) string { return h.fs.PathJoin(h.dir, name) }
 
 // load returns the identity in the directory, or a new one if the directory is empty; see newIdentity. It also returns a new one if a first start,
 // for another cluster, was never completed.
-func (h *home) load(cluster uint64) (identity, error) {
+func (h *raftDir) load(cluster uint64) (identity, error) {
 	text, err := h.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
-		return h.found(cluster)
+		return h.create(cluster)
 	}
 	if err != nil {
 		return identity{}, err
@@ -184,7 +183,7 @@ func (h *home) load(cluster uint64) (identity, error) {
 	if id.state == removed {
 		return identity{}, ErrRemoved
 	}
-	if id.state == id.state.complete() {
+	if id.state == id.state.completed() {
 		return id, nil
 	}
 	if err := h.clear(); err != nil || cluster == 0 || cluster == id.cluster {
@@ -194,9 +193,9 @@ func (h *home) load(cluster uint64) (identity, error) {
 	return id, h.save(id)
 }
 
-// found gives a new directory its identity.
-func (h *home) found(cluster uint64) (identity, error) {
-	names, err := h.foreign()
+// create gives a new directory its identity.
+func (h *raftDir) create(cluster uint64) (identity, error) {
+	names, err := h.otherFiles()
 	if err != nil {
 		return identity{}, err
 	}
@@ -208,10 +207,10 @@ func (h *home) found(cluster uint64) (identity, error) {
 	return id, h.save(id)
 }
 
-func (h *home) save(id identity) error { return h.write(identityName, id.text()) }
+func (h *raftDir) save(id identity) error { return h.write(identityName, id.text()) }
 
-// foreign lists the files in the directory that are not ours.
-func (h *home) foreign() ([]string, error) {
+// otherFiles lists the files in the directory that are not ours.
+func (h *raftDir) otherFiles() ([]string, error) {
 	all, err := h.fs.List(h.dir)
 	if err != nil {
 		return nil, err
@@ -226,8 +225,8 @@ func (h *home) foreign() ([]string, error) {
 }
 
 // clear removes the files of a first start that was never completed.
-func (h *home) clear() error {
-	names, err := h.foreign()
+func (h *raftDir) clear() error {
+	names, err := h.otherFiles()
 	if err != nil {
 		return err
 	}
@@ -244,7 +243,7 @@ func (h *home) clear() error {
 // dragonboat keeps its files below a directory named after the host. It refuses to start if the host's name differs from the one in its flag file,
 // and has no setting for either. A file system that maps names would do, but dragonboat syncs less well on any but the default one (fsync where
 // fdatasync is enough). So this moves the directory (one atomic rename, under the lock) and then replaces the flag file.
-func (h *home) adopt(host string) error {
+func (h *raftDir) adopt(host string) error {
 	if host == "" || strings.ContainsAny(host, `/\`) {
 		return fmt.Errorf("replica: the host name %q cannot be used as a file name", host)
 	}
@@ -258,8 +257,8 @@ func (h *home) adopt(host string) error {
 	return h.adoptFlag(host)
 }
 
-func (h *home) adoptDir(host string) error {
-	names, err := h.foreign()
+func (h *raftDir) adoptDir(host string) error {
+	names, err := h.otherFiles()
 	if err != nil {
 		return err
 	}
@@ -285,7 +284,7 @@ func (h *home) adoptDir(host string) error {
 	return h.syncDir(h.dir)
 }
 
-func (h *home) adoptFlag(host string) error {
+func (h *raftDir) adoptFlag(host string) error {
 	raw, err := h.read(flagName)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -320,7 +319,7 @@ func flagHash(data []byte) []byte {
 	return bytes.Clone(sum[flagHashLen:])
 }
 
-func (h *home) read(name string) ([]byte, error) {
+func (h *raftDir) read(name string) ([]byte, error) {
 	f, err := h.fs.Open(h.path(name))
 	if err != nil {
 		return nil, err
@@ -329,8 +328,8 @@ func (h *home) read(name string) ([]byte, error) {
 	return io.ReadAll(f)
 }
 
-// write replaces the file. After a loss of power there is the old file or the new one.
-func (h *home) write(name string, data []byte) error {
+// write replaces a file atomically: after a power loss there is either the old file or the new one.
+func (h *raftDir) write(name string, data []byte) error {
 	next := h.path(name + ".new")
 	f, err := h.fs.Create(next)
 	if err != nil {
@@ -355,7 +354,7 @@ func (h *home) write(name string, data []byte) error {
 	return nil
 }
 
-func (h *home) syncDir(dir string) error {
+func (h *raftDir) syncDir(dir string) error {
 	d, err := h.fs.OpenDir(dir)
 	if err != nil {
 		return err

@@ -2,7 +2,7 @@ package replica
 
 import "github.com/redoubt-db/redoubt/replica/internal/raftlog"
 
-// Role is a member's part in the group.
+// Role is a member's role in the group.
 type Role int
 
 // The roles.
@@ -29,14 +29,14 @@ type Info struct {
 	Members       []Member // in order of their ids
 }
 
-// SyncTimes is how long it took to have records of the log on the disk.
+// SyncTimes is the distribution of the time taken to write and sync log records.
 type SyncTimes = raftlog.SyncTimes
 
-// SyncTimes returns those of this process.
+// SyncTimes returns the sync times of this process.
 func (r *Replica) SyncTimes() SyncTimes { return r.raftLog.SyncTimes() }
 
-// LeaderChanges counts how often this node has learned of a leader that was not the last one.
-func (r *Replica) LeaderChanges() uint64 { return r.leaders.Load() }
+// LeaderChanges returns how often this node has learned of a leader that differed from the previous one.
+func (r *Replica) LeaderChanges() uint64 { return r.leaderChanges.Load() }
 
 // Info reports on the replica.
 func (r *Replica) Info() Info {
@@ -53,9 +53,9 @@ func (r *Replica) Info() Info {
 	return info
 }
 
-// behind returns the number of entries in this node's log that it has not applied. It includes those that are not committed, since dragonboat does
+// applyLag returns the number of entries in this node's log that it has not applied. It includes those that are not committed, since dragonboat does
 // not distinguish them. They are few, since no node proposes more than its window.
-func (r *Replica) behind() uint64 {
+func (r *Replica) applyLag() uint64 {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
 	if r.calls.closed {

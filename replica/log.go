@@ -15,26 +15,26 @@ import (
 // logName is the directory of the log, below the one that dragonboat names after the host and the cluster.
 const logName = "log"
 
-// raftLogs makes the log that dragonboat keeps Raft's entries in.
-type raftLogs struct {
-	watch *diskWatch
-	made  func(*raftlog.Log)
-	saved func([]raftpb.Update)
+// logFactory creates the log in which dragonboat keeps Raft's entries.
+type logFactory struct {
+	watch    *diskWatch
+	onCreate func(*raftlog.Log)
+	onSaved  func([]raftpb.Update)
 }
 
-var _ config.LogDBFactory = raftLogs{}
+var _ config.LogDBFactory = logFactory{}
 
 // Name is written into dragonboat's flag file. A directory with another name is refused.
-func (raftLogs) Name() string { return raftlog.Name }
+func (logFactory) Name() string { return raftlog.Name }
 
 // Create is called by dragonboat when it starts.
-func (f raftLogs) Create(c config.NodeHostConfig, _ config.LogDBCallback, dirs, _ []string) (raftio.ILogDB, error) {
+func (f logFactory) Create(c config.NodeHostConfig, _ config.LogDBCallback, dirs, _ []string) (raftio.ILogDB, error) {
 	log, err := openLog(c.Expert.FS, c.Expert.FS.PathJoin(dirs[0], logName))
 	if err != nil {
 		return nil, err
 	}
-	f.made(log)
-	return &watchedLog{log, f.watch, f.saved}, nil
+	f.onCreate(log)
+	return &watchedLog{log, f.watch, f.onSaved}, nil
 }
 
 func openLog(fs vfs.FS, dir string) (*raftlog.Log, error) {

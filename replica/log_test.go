@@ -101,7 +101,7 @@ func startsWith(t *testing.T, o Options, acknowledged []string) {
 	if err := readNow(t, r); err != nil {
 		t.Fatal(err)
 	}
-	checkKept(t, 0, m.log(), acknowledged)
+	checkSurvived(t, 0, m.log(), acknowledged)
 	mustClose(t, r)
 }
 

@@ -89,7 +89,7 @@ func (l raftLogger) Errorf(format string, args ...any) {
 	l.log(level, format, args)
 }
 
-// Panicf is called by dragonboat when it cannot go on: after a failed write of the log, an error of the state machine, or a broken invariant.
+// Panicf is called by dragonboat when it cannot continue: after a failed write of the log, an error of the state machine, or a broken invariant.
 func (l raftLogger) Panicf(format string, args ...any) {
 	message := fmt.Sprintf(format, args...)
 	last := explain(message)
@@ -105,7 +105,7 @@ func (l raftLogger) log(level slog.Level, format string, args []any) {
 	to.log.Log(context.Background(), level, fmt.Sprintf(format, args...), "component", "raft/"+l.pkg)
 }
 
-// explain puts advice for the operator in front of dragonboat's last message.
+// explain prefixes dragonboat's last message with advice for the operator.
 func explain(message string) string {
 	for _, known := range []struct{ sign, advice string }{
 		{"no space left on device", "the disk of the Raft log is full; free some space and start again, nothing acknowledged is lost"},

@@ -9,8 +9,7 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 )
 
-// Machine is the state machine behind a replica: sm.Machine, or the counting machine of this package's tests. Calls of Apply, Sync, Prepare, Recover
-// and Close do not overlap. A SnapshotSource's WriteTo runs beside all of them except Close.
+// Machine is the state machine of a replica: sm.Machine, or the counting machine of this package's tests. Calls of Apply, Sync, Prepare, Recover and Close do not overlap. A SnapshotSource's WriteTo runs concurrently with all of them except Close.
 type Machine interface {
 	// Open opens the machine's own directory and returns the last durable
 	// applied index, 0 for a new one. It is called once, before any other method.
@@ -20,7 +19,7 @@ type Machine interface {
 	Apply(entries iter.Seq2[uint64, []byte]) error
 	// Sync returns when everything applied is durable.
 	Sync() error
-	// Prepare pins the present state for a snapshot. It is cheap.
+	// Prepare pins the current state for a snapshot. It is cheap.
 	Prepare() (SnapshotSource, error)
 	// Recover replaces the state by one that SnapshotSource.WriteTo wrote. It may return an error once stop is closed.
 	Recover(r io.Reader, stop <-chan struct{}) error
@@ -30,7 +29,7 @@ type Machine interface {
 
 // SnapshotSource is a state pinned by Machine.Prepare.
 type SnapshotSource interface {
-	// WriteTo writes the pinned state, beside Apply. It may return an error once stop is closed.
+	// WriteTo writes the pinned state, concurrently with Apply. It may return an error once stop is closed.
 	WriteTo(w io.Writer, stop <-chan struct{}) error
 	// Close releases the pinned state. It is called exactly once.
 	Close() error
@@ -42,30 +41,29 @@ type Flusher interface {
 	FlushAsync() (<-chan struct{}, error)
 }
 
-// driven is the machine as dragonboat sees it.
+// machineAdapter is the machine as dragonboat sees it.
 //
-// The Replica opens and closes the machine, not driven. So errors of Open or Close are returned to the caller of the Replica, while dragonboat would
-// panic.
-type driven struct {
-	machine Machine
-	opened  uint64
-	applied *atomic.Uint64
+// The Replica opens and closes the machine, not the adapter. So errors of Open or Close are returned to the Replica's caller, whereas dragonboat would panic.
+type machineAdapter struct {
+	machine     Machine
+	openedIndex uint64
+	applied     *atomic.Uint64
 
 	applying   *atomic.Uint64 // the last entry passed to the machine
 	recovering *atomic.Bool
 	onBatch    func(last uint64, bytes int)
-	note       *applyNote
+	marker     *applyMarker
 	onOpen     func()
 }
 
-var _ statemachine.IOnDiskStateMachine = (*driven)(nil)
+var _ statemachine.IOnDiskStateMachine = (*machineAdapter)(nil)
 
-func (d *driven) Open(<-chan struct{}) (uint64, error) {
+func (d *machineAdapter) Open(<-chan struct{}) (uint64, error) {
 	d.onOpen()
-	return d.opened, nil
+	return d.openedIndex, nil
 }
 
-func (d *driven) Update(entries []statemachine.Entry) ([]statemachine.Entry, error) {
+func (d *machineAdapter) Update(entries []statemachine.Entry) ([]statemachine.Entry, error) {
 	if len(entries) == 0 {
 		return entries, nil
 	}
@@ -73,7 +71,7 @@ func (d *driven) Update(entries []statemachine.Entry) ([]statemachine.Entry, err
 	d.applying.Store(last)
 	err := d.machine.Apply(func(yield func(uint64, []byte) bool) {
 		for i := range entries {
-			d.note.begin(entries[i].Index, entries[i].Cmd)
+			d.marker.begin(entries[i].Index, entries[i].Cmd)
 			if !yield(entries[i].Index, entries[i].Cmd) {
 				return
 			}
@@ -82,7 +80,7 @@ func (d *driven) Update(entries []statemachine.Entry) ([]statemachine.Entry, err
 	if err != nil {
 		return nil, fmt.Errorf("apply entries up to %d: %w", last, err)
 	}
-	d.note.end(last)
+	d.marker.end(last)
 	d.applied.Store(last)
 	bytes := 0
 	for i := range entries {
@@ -92,15 +90,15 @@ func (d *driven) Update(entries []statemachine.Entry) ([]statemachine.Entry, err
 	return entries, nil
 }
 
-func (d *driven) Lookup(any) (any, error) {
+func (d *machineAdapter) Lookup(any) (any, error) {
 	panic("replica: the machine is read directly, never through Lookup")
 }
 
-func (d *driven) Sync() error { return d.machine.Sync() }
+func (d *machineAdapter) Sync() error { return d.machine.Sync() }
 
-func (d *driven) PrepareSnapshot() (any, error) { return d.machine.Prepare() }
+func (d *machineAdapter) PrepareSnapshot() (any, error) { return d.machine.Prepare() }
 
-func (d *driven) SaveSnapshot(source any, w io.Writer, stop <-chan struct{}) error {
+func (d *machineAdapter) SaveSnapshot(source any, w io.Writer, stop <-chan struct{}) error {
 	src := source.(SnapshotSource)
 	err := src.WriteTo(w, stop)
 	if closeErr := src.Close(); err == nil {
@@ -115,7 +113,7 @@ func (d *driven) SaveSnapshot(source any, w io.Writer, stop <-chan struct{}) err
 	return err
 }
 
-func (d *driven) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
+func (d *machineAdapter) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
 	d.recovering.Store(true)
 	defer d.recovering.Store(false)
 	err := d.machine.Recover(r, stop)
@@ -125,7 +123,7 @@ func (d *driven) RecoverFromSnapshot(r io.Reader, stop <-chan struct{}) error {
 	return err
 }
 
-func (d *driven) Close() error { return nil }
+func (d *machineAdapter) Close() error { return nil }
 
 func stopped(c <-chan struct{}) bool {
 	select {

@@ -13,7 +13,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
-// changeRetry is the pause before a change of the membership is asked for again, because another change came first or there was no leader.
+// changeRetry is the pause before a membership change is retried, because another change came first or there was no leader.
 const changeRetry = 50 * time.Millisecond
 
 // Errors of changes of the membership.
@@ -30,7 +30,7 @@ var (
 	ErrNotMoved = errors.New("replica: the leadership did not move in time")
 )
 
-// Membership is the members of the group, as this node has applied them. Its slices ascend.
+// Membership is the members of the group, as this node has applied them. Its slices are sorted.
 type Membership struct {
 	Voters, Learners, Removed []uint64
 }
@@ -50,25 +50,25 @@ func (m *Membership) Role(node uint64) (Role, bool) {
 // change. Its slices are shared and must not be changed.
 func (r *Replica) Membership() Membership {
 	shard := r.shard()
-	if last := r.belong.Load(); last != nil && last.change == shard.ConfigChangeIndex && !shard.Pending {
+	if last := r.membership.Load(); last != nil && last.changeIndex == shard.ConfigChangeIndex && !shard.Pending {
 		return last.Membership
 	}
 	all, ok := membershipOf(r.user)
 	if !ok {
 		return votersOnly(shard)
 	}
-	m := membersSince{Membership{sortedKeys(all.Addresses), sortedKeys(all.NonVotings), sortedKeys(all.Removed)}, all.ConfigChangeId}
-	r.belong.Store(&m)
+	m := versionedMembership{Membership{sortedKeys(all.Addresses), sortedKeys(all.NonVotings), sortedKeys(all.Removed)}, all.ConfigChangeId}
+	r.membership.Store(&m)
 	return m.Membership
 }
 
-// membersSince is a membership and the index of the entry that made it.
-type membersSince struct {
+// versionedMembership is a membership and the index of the entry that made it.
+type versionedMembership struct {
 	Membership
-	change uint64
+	changeIndex uint64
 }
 
-// shard reports dragonboat's facts about the group without taking a lock that it holds while it applies.
+// shard returns dragonboat's information about the group, without taking a lock that dragonboat holds during apply.
 func (r *Replica) shard() dragonboat.ShardInfo {
 	if host := r.nodeHost.GetNodeHostInfo(dragonboat.NodeHostInfoOption{SkipLogInfo: true}); host != nil {
 		for _, shard := range host.ShardInfoList {
@@ -88,8 +88,7 @@ func votersOnly(shard dragonboat.ShardInfo) Membership {
 	return m
 }
 
-// membershipOf finds a field of dragonboat's node, as hurry does. dragonboat's call that lists all members needs a quorum, and the one that does not
-// need it leaves out learners. TestMembershipIsReadLocally fails if the node changes.
+// membershipOf reads a field of dragonboat's node by reflection. dragonboat's API that lists all members needs a quorum, and the one that needs none omits learners. TestMembershipIsReadLocally fails if the fields change.
 func membershipOf(user dragonboat.INodeUser) (raftpb.Membership, bool) {
 	machine, ok := machineOf(user).(interface{ GetMembership() raftpb.Membership })
 	if !ok {
@@ -98,7 +97,7 @@ func membershipOf(user dragonboat.INodeUser) (raftpb.Membership, bool) {
 	return machine.GetMembership(), true
 }
 
-// appliedByRaft returns the index of the last applied entry, including Raft's own. After a start it begins at the snapshot, wherever the machine is.
+// appliedByRaft returns the index of the last applied entry, including Raft's own. After startup it begins at the snapshot, even if the machine is further ahead.
 func appliedByRaft(user dragonboat.INodeUser) (uint64, bool) {
 	machine, ok := machineOf(user).(interface{ GetLastApplied() uint64 })
 	if !ok {
@@ -125,7 +124,7 @@ func machineOf(user dragonboat.INodeUser) any {
 // AddLearner adds a node that receives the log and does not vote. The members need its address first; see SetAddress. It does not change a node that
 // is a member already.
 func (r *Replica) AddLearner(ctx context.Context, node uint64) error {
-	return r.change(ctx, func(m *dragonboat.Membership, timeout time.Duration) (*dragonboat.RequestState, error) {
+	return r.changeMembership(ctx, func(m *dragonboat.Membership, timeout time.Duration) (*dragonboat.RequestState, error) {
 		if _, removed := m.Removed[node]; removed {
 			return nil, ErrRemoved
 		}
@@ -138,7 +137,7 @@ func (r *Replica) AddLearner(ctx context.Context, node uint64) error {
 
 // Promote makes a learner a voter.
 func (r *Replica) Promote(ctx context.Context, node uint64) error {
-	return r.change(ctx, func(m *dragonboat.Membership, timeout time.Duration) (*dragonboat.RequestState, error) {
+	return r.changeMembership(ctx, func(m *dragonboat.Membership, timeout time.Duration) (*dragonboat.RequestState, error) {
 		switch {
 		case has(m.Nodes, node):
 			return nil, nil
@@ -149,9 +148,9 @@ func (r *Replica) Promote(ctx context.Context, node uint64) error {
 	})
 }
 
-// Remove removes a member for ever: its id never comes back.
+// Remove removes a member permanently: its id is never reused.
 func (r *Replica) Remove(ctx context.Context, node uint64) error {
-	err := r.change(ctx, func(m *dragonboat.Membership, timeout time.Duration) (*dragonboat.RequestState, error) {
+	err := r.changeMembership(ctx, func(m *dragonboat.Membership, timeout time.Duration) (*dragonboat.RequestState, error) {
 		if _, removed := m.Removed[node]; removed {
 			return nil, nil
 		}
@@ -174,11 +173,10 @@ func has(members map[uint64]string, node uint64) bool {
 	return ok
 }
 
-// change asks for one change of the membership until it is made, or ctx ends. ask gets the present membership. It returns nil, nil if there is
-// nothing to change, so asking again after a lost answer is harmless.
-func (r *Replica) change(ctx context.Context, ask func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error)) error {
+// changeMembership retries one membership change until it is made or ctx is done. request gets the current membership. It returns nil, nil if there is nothing to change, so a retry after a lost answer is harmless.
+func (r *Replica) changeMembership(ctx context.Context, request func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error)) error {
 	for {
-		done, err := r.tryChange(ctx, ask)
+		done, err := r.tryChange(ctx, request)
 		if done || err != nil {
 			return err
 		}
@@ -192,45 +190,45 @@ func (r *Replica) change(ctx context.Context, ask func(*dragonboat.Membership, t
 	}
 }
 
-func (r *Replica) tryChange(ctx context.Context, ask func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error)) (done bool, err error) {
+func (r *Replica) tryChange(ctx context.Context, request func(*dragonboat.Membership, time.Duration) (*dragonboat.RequestState, error)) (done bool, err error) {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
 	if r.calls.closed {
 		return false, ErrClosed
 	}
-	try, cancel := context.WithTimeout(ctx, attemptTimeout)
+	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	m, err := r.nodeHost.SyncGetShardMembership(try, shardID)
+	m, err := r.nodeHost.SyncGetShardMembership(attempt, shardID)
 	if err != nil {
-		return false, r.ifRemoved()
+		return false, r.errIfRemoved()
 	}
-	state, err := ask(m, attemptTimeout)
+	state, err := request(m, attemptTimeout)
 	if state == nil {
 		if err == nil || errors.Is(err, ErrRemoved) || errors.Is(err, ErrNotMember) || errors.Is(err, ErrLastVoter) {
 			return true, err
 		}
-		return false, r.ifRemoved()
+		return false, r.errIfRemoved()
 	}
 	select {
 	case result := <-state.ResultC():
 		state.Release()
-		return result.Completed(), nil // otherwise it was rejected or lost; the next look at the membership shows which
-	case <-try.Done():
+		return result.Completed(), nil // otherwise it was rejected or lost; the next read of the membership shows which
+	case <-attempt.Done():
 		return false, nil
 	case <-r.stop:
 		return false, ErrClosed
 	}
 }
 
-// ifRemoved ends the attempts of a removed node, which would never get an answer.
-func (r *Replica) ifRemoved() error {
+// errIfRemoved stops the retries of a removed node, which would never get an answer.
+func (r *Replica) errIfRemoved() error {
 	if stopped(r.removed) {
 		return ErrRemoved
 	}
 	return nil
 }
 
-// Transfer makes another voter the leader, if it can be.
+// Transfer makes another voter the leader, if possible.
 func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 	switch role, ok := r.roleOf(node); {
 	case !ok:
@@ -244,7 +242,7 @@ func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 		if l := r.Leader(); l.Known && l.ID == node {
 			return nil
 		}
-		if err := r.askTransfer(node); err != nil {
+		if err := r.requestTransfer(node); err != nil {
 			return err
 		}
 		wait, cancel := context.WithTimeout(ctx, transferWait)
@@ -261,7 +259,7 @@ func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 	}
 }
 
-func (r *Replica) askTransfer(node uint64) error {
+func (r *Replica) requestTransfer(node uint64) error {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
 	if r.calls.closed {
@@ -281,14 +279,13 @@ func (r *Replica) roleOf(node uint64) (Role, bool) {
 // Removed is closed when this node has learned that it was removed.
 func (r *Replica) Removed() <-chan struct{} { return r.removed }
 
-// MarkRemoved notes for ever that this node was removed; see Removed. A node that was away at that time learns it from other members, which its owner
-// asks.
+// MarkRemoved records permanently that this node was removed; see Removed. A node that was down at that time learns it from the other members' answers to RAFT HELLO.
 func (r *Replica) MarkRemoved() {
 	r.removing.Do(func() {
 		id := r.id
 		id.state = removed
-		if err := r.home.save(id); err != nil {
-			r.log.Error("the removal of this node could not be noted", "err", err)
+		if err := r.dir.save(id); err != nil {
+			r.log.Error("the removal of this node could not be recorded", "err", err)
 		}
 		close(r.removed)
 	})

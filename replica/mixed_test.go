@@ -28,10 +28,10 @@ func TestMixedTransports(t *testing.T) {
 		g.exercise(&all)
 	}
 
-	g.options[1].dragonboats = false
+	g.options[1].stockTransport = false
 	g.restart(1)
 	g.exercise(&all)
-	g.options[1].dragonboats = true // and back
+	g.options[1].stockTransport = true // and back
 	g.restart(1)
 	g.exercise(&all)
 	for i, m := range g.machines {

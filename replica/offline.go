@@ -19,30 +19,28 @@ type Entry struct {
 	Data  []byte
 }
 
-// Replay returns when the machine has applied all committed entries of the log in this directory, without asking another member. It is for tools that
-// work on the directory of a stopped node. It returns the entries behind those: a member has them on disk, and cannot know without a quorum whether
-// they are committed. A group of one knows, so it returns none.
-func (r *Replica) Replay(ctx context.Context) (behind []Entry, err error) {
+// Replay returns when the machine has applied all committed entries of the log in this directory, without asking another member. It is for tools that work on the directory of a stopped node. It returns the entries after those: a member has them on disk, but cannot know without a quorum whether they are committed. A group of one knows, so it returns none.
+func (r *Replica) Replay(ctx context.Context) (uncommitted []Entry, err error) {
 	log, err := r.nodeHost.GetLogReader(shardID)
 	if err != nil {
 		return nil, fmt.Errorf("replica: %w", err)
 	}
 	first, last := log.GetRange()
 	state, _ := log.NodeState()
-	known, behind, err := commands(log, first, last, max(state.Commit, r.Applied())) // the state may be ahead, since the commit index is not synced on its own
+	lastCommitted, uncommitted, err := scanCommands(log, first, last, max(state.Commit, r.Applied())) // the state may be ahead, since the commit index is not synced on its own
 	if err != nil {
 		return nil, err
 	}
-	if err := r.awaitApplied(ctx, known); err != nil {
+	if err := r.awaitApplied(ctx, lastCommitted); err != nil {
 		return nil, err
 	}
 	if err := r.awaitReplayed(ctx, state.Commit); err != nil { // including changes of the membership
 		return nil, err
 	}
-	if m := r.Membership(); len(m.Voters) == 1 && m.Voters[0] == r.id.node && len(behind) > 0 {
-		return nil, r.awaitApplied(ctx, behind[len(behind)-1].Index)
+	if m := r.Membership(); len(m.Voters) == 1 && m.Voters[0] == r.id.node && len(uncommitted) > 0 {
+		return nil, r.awaitApplied(ctx, uncommitted[len(uncommitted)-1].Index)
 	}
-	return behind, nil
+	return uncommitted, nil
 }
 
 // awaitApplied returns when the machine has applied the entry of that index.
@@ -62,7 +60,7 @@ func (r *Replica) awaitReplayed(ctx context.Context, last uint64) error {
 }
 
 func (r *Replica) awaitIndex(ctx context.Context, last uint64, applied func() uint64) error {
-	poll := time.NewTicker(pollEvery)
+	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	for applied() < last {
 		select {
@@ -76,9 +74,8 @@ func (r *Replica) awaitIndex(ctx context.Context, last uint64, applied func() ui
 	return nil
 }
 
-// commands finds the entries for the machine from first to last. It returns the index of the last committed one, 0 if there is none, and the entries
-// behind commit.
-func commands(log dragonboat.ReadonlyLogReader, first, last, commit uint64) (known uint64, behind []Entry, err error) {
+// scanCommands finds the machine's entries from first to last. It returns the index of the last committed one, or 0 if there is none, and the entries after commit.
+func scanCommands(log dragonboat.ReadonlyLogReader, first, last, commit uint64) (lastCommitted uint64, uncommitted []Entry, err error) {
 	for next := first; next <= last; {
 		entries, err := log.Entries(next, last+1, tailBytes)
 		if err != nil {
@@ -95,14 +92,14 @@ func commands(log dragonboat.ReadonlyLogReader, first, last, commit uint64) (kno
 				return 0, nil, err
 			case len(data) == 0:
 			case index <= commit:
-				known = index
+				lastCommitted = index
 			default:
-				behind = append(behind, Entry{Index: index, Data: data})
+				uncommitted = append(uncommitted, Entry{Index: index, Data: data})
 			}
 		}
 		next = entries[len(entries)-1].Index + 1
 	}
-	return known, behind, nil
+	return lastCommitted, uncommitted, nil
 }
 
 var errEncoding = errors.New("replica: an entry of the log is encoded in a way this version does not use")

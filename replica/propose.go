@@ -7,20 +7,18 @@ import (
 	"github.com/lni/dragonboat/v4"
 )
 
-// proposal waits for the fate of an entry that Raft has.
+// proposal waits for the outcome of an entry that was passed to Raft.
 type proposal struct {
 	state    *dragonboat.RequestState
 	deadline time.Time
 	done     func(error)
 }
 
-// propose is the only place of the program that proposes. It hands data to Raft once, copying it, and does not block. done is called exactly once,
-// perhaps before propose returns: with nil when the entry was applied on this node, with ErrDropped when it will never be applied, and with
-// ErrUnknown otherwise.
+// propose is the only function in the program that proposes. It passes a copy of data to Raft once, and does not block. done is called exactly once, perhaps before propose returns: with nil when the entry was applied on this node, with ErrDropped when it will never be applied, and with ErrUnknown otherwise.
 func (r *Replica) propose(data []byte, timeout time.Duration, done func(error)) {
-	state, err := r.handOver(data, timeout)
+	state, err := r.submitProposal(data, timeout)
 	if err != nil {
-		done(r.refused(err))
+		done(r.dropError(err))
 		return
 	}
 	// dragonboat counts its timeouts in ticks of the goroutine that also waits for the disk. So only our own timeout is reliable.
@@ -29,7 +27,7 @@ func (r *Replica) propose(data []byte, timeout time.Duration, done func(error)) 
 	}
 }
 
-func (r *Replica) handOver(data []byte, timeout time.Duration) (*dragonboat.RequestState, error) {
+func (r *Replica) submitProposal(data []byte, timeout time.Duration) (*dragonboat.RequestState, error) {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
 	if r.calls.closed {
@@ -39,25 +37,24 @@ func (r *Replica) handOver(data []byte, timeout time.Duration) (*dragonboat.Requ
 	return r.user.Propose(session, data, max(timeout, 2*r.opts.Tick))
 }
 
-// refused translates an error of passing an entry to Raft. All of them are definite.
-func (r *Replica) refused(err error) error {
+// dropError translates an error from passing an entry to Raft. All such errors are definite.
+func (r *Replica) dropError(err error) error {
 	if errors.Is(err, dragonboat.ErrSystemBusy) {
 		r.log.Debug("raft is busy", "err", err)
 	}
 	return ErrDropped
 }
 
-// awaitProposals reports the fate of proposals in the order in which they were made. They are applied or dropped in that order, too. A lost proposal
-// delays the reports behind it, but not the proposals themselves.
+// awaitProposals reports the outcomes of proposals in the order in which they were made. They are applied or dropped in that order, too. A lost proposal delays the reports after it, but not the proposals themselves.
 func (r *Replica) awaitProposals() {
-	poll := time.NewTicker(pollEvery)
+	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	var items []proposal
 	for {
 		clear(items)
 		items = r.proposals.take(items[:0])
 		for _, p := range items {
-			p.done(r.fate(p, poll.C))
+			p.done(r.awaitOutcome(p, poll.C))
 		}
 		if len(items) > 0 {
 			continue
@@ -66,24 +63,24 @@ func (r *Replica) awaitProposals() {
 		case <-r.proposals.wake:
 		case <-r.stop:
 			for _, p := range r.proposals.close() {
-				p.done(r.fate(p, poll.C))
+				p.done(r.awaitOutcome(p, poll.C))
 			}
 			return
 		}
 	}
 }
 
-// fate waits for the fate of p.
-func (r *Replica) fate(p proposal, poll <-chan time.Time) error {
+// awaitOutcome waits for the outcome of p.
+func (r *Replica) awaitOutcome(p proposal, poll <-chan time.Time) error {
 	for {
 		select {
 		case result := <-p.state.AppliedC():
-			return outcome(p.state, result)
+			return proposalOutcome(p.state, result)
 		default:
 		}
 		select {
 		case result := <-p.state.AppliedC():
-			return outcome(p.state, result)
+			return proposalOutcome(p.state, result)
 		case <-poll:
 			if time.Now().After(p.deadline) {
 				return ErrUnknown // dragonboat will still complete the state, so it is not released
@@ -94,7 +91,7 @@ func (r *Replica) fate(p proposal, poll <-chan time.Time) error {
 	}
 }
 
-func outcome(state *dragonboat.RequestState, result dragonboat.RequestResult) error {
+func proposalOutcome(state *dragonboat.RequestState, result dragonboat.RequestResult) error {
 	state.Release()
 	switch {
 	case result.Completed():

@@ -5,10 +5,9 @@ import (
 	"time"
 )
 
-// This file decides when a Batcher proposes a batch, and when it gives one up. The caller of a function holds mu unless its comment says otherwise.
+// This file decides when a Batcher proposes a batch, and when it abandons one. The caller of a function holds mu unless its comment says otherwise.
 
-// pump proposes all batches that may be proposed now. It releases mu while it seals and proposes. A goroutine that changes something meanwhile need
-// not call pump, since this one looks again.
+// pump proposes all batches that may be proposed now. It releases mu while it seals and proposes. A goroutine that changes something in the meantime need not call pump, since this one checks again.
 func (b *Batcher[L]) pump() {
 	if b.pumping {
 		return
@@ -17,34 +16,34 @@ func (b *Batcher[L]) pump() {
 	for !b.closed && b.leader.Known && b.pumpOne() {
 	}
 	b.pumping = false
-	if p := b.present(); Pace(b.pace.Load()) != p {
+	if p := b.currentPace(); Pace(b.pace.Load()) != p {
 		b.pace.Store(int32(p))
 	}
 }
 
-func (b *Batcher[L]) present() Pace {
+func (b *Batcher[L]) currentPace() Pace {
 	switch {
-	case len(b.flight) == 0 && b.gather.expected > 0 && !b.open.empty():
+	case len(b.inFlight) == 0 && b.gather.expected > 0 && !b.open.empty():
 		return Gathering
-	case len(b.flight) == b.o.Window && len(b.waiting) == 0 && b.allUnderWay() && !b.large(b.flight[0].Requests+b.open.Requests):
-		return Flying
+	case len(b.inFlight) == b.o.Window && len(b.waiting) == 0 && b.windowFull() && !b.worthCommit(b.inFlight[0].Requests+b.open.Requests):
+		return InFlight
 	}
 	return Ready
 }
 
 func (b *Batcher[L]) pumpOne() bool {
-	if b.allUnderWay() {
+	if b.windowFull() {
 		return false
 	}
 	now := b.clock()
-	if b.claim.wanted {
-		if !b.claim.due(now) {
+	if b.incarnationRequest.pending {
+		if !b.incarnationRequest.due(now) {
 			return false
 		}
-		b.claim.begin(b.leader.Term)
-		entry, ended := b.claim.entry, b.claimEnded(b.claim.nonce)
+		b.incarnationRequest.begin(b.leader.Term)
+		entry, done := b.incarnationRequest.entry, b.incarnationAttemptDone(b.incarnationRequest.nonce)
 		b.mu.Unlock()
-		b.to.propose(entry, attemptTimeout, ended)
+		b.proposer.propose(entry, attemptTimeout, done)
 		b.mu.Lock()
 		return true
 	}
@@ -56,13 +55,13 @@ func (b *Batcher[L]) pumpOne() bool {
 	return true
 }
 
-// allUnderWay recognises the common case without reading the clock: the window is full of batches whose proposals are pending.
-func (b *Batcher[L]) allUnderWay() bool {
-	if b.claim.wanted || len(b.flight) < b.window() {
+// windowFull recognises the common case without reading the clock: the window is full of batches whose proposals are pending.
+func (b *Batcher[L]) windowFull() bool {
+	if b.incarnationRequest.pending || len(b.inFlight) < b.window() {
 		return false
 	}
-	for _, f := range b.flight {
-		if f.again || f.outstanding == 0 && !f.pinned {
+	for _, f := range b.inFlight {
+		if f.retryNow || f.outstanding == 0 && !f.applying {
 			return false
 		}
 	}
@@ -71,23 +70,25 @@ func (b *Batcher[L]) allUnderWay() bool {
 
 // window returns how many batches may be in flight now.
 func (b *Batcher[L]) window() int {
-	if len(b.waiting) > 0 && b.o.Overlap > 0 || b.large(b.open.Requests) {
+	if len(b.waiting) > 0 && b.o.Overlap > 0 || b.worthCommit(b.open.Requests) {
 		return b.o.Window + 1
 	}
 	return b.o.Window
 }
 
-// large reports whether so many requests are worth a commit.
-func (b *Batcher[L]) large(requests int) bool { return b.o.Overlap > 0 && requests >= b.o.Overlap }
+// worthCommit reports whether that many requests are worth a commit of their own.
+func (b *Batcher[L]) worthCommit(requests int) bool {
+	return b.o.Overlap > 0 && requests >= b.o.Overlap
+}
 
 // next returns the batch to propose: the oldest one in flight that needs another attempt, or else a new one if the window allows it.
 func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
-	for _, f := range b.flight {
-		if !f.pinned && f.due(now) {
+	for _, f := range b.inFlight {
+		if !f.applying && f.due(now) {
 			return f
 		}
 	}
-	if len(b.flight) >= b.window() || b.to.writing() {
+	if len(b.inFlight) >= b.window() || b.proposer.syncInProgress() {
 		return nil
 	}
 	var next *Batch[L]
@@ -97,12 +98,12 @@ func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
 		b.waiting = slices.Delete(b.waiting, 0, 1)
 	case !b.open.empty() && b.gather.enough(b.open.Requests, now):
 		next = b.open
-		b.open = b.fresh()
+		b.open = b.newBatch()
 	default:
 		return nil
 	}
-	next.sent = now
-	b.flight = append(b.flight, next)
+	next.sentAt = now
+	b.inFlight = append(b.inFlight, next)
 	return next
 }
 
@@ -111,74 +112,74 @@ func (b *Batcher[L]) next(now time.Duration) *Batch[L] {
 func (b *Batcher[L]) send(f *Batch[L]) {
 	seal := !f.sealed
 	if !seal {
-		b.counts.Again++
+		b.counts.Retries++
 	} else {
 		b.number++
 		f.header = Header{
-			Node: b.to.ID(), Incarnation: b.incarnation, Number: b.number,
+			Node: b.proposer.ID(), Incarnation: b.incarnation, Number: b.number,
 			Now: b.o.Now(), Seed: b.o.Seed(), Count: f.Requests,
 		}
 		f.sealed = true
 	}
 	f.begin(b.leader.Term)
 	header := f.header
-	b.to.gathered(f.Requests)
+	b.proposer.setProposalSize(f.Requests)
 	b.mu.Unlock()
 	if seal {
 		f.entry = b.o.Seal(f.entry[:0], header, f.Body)
 	}
-	b.to.propose(f.entry, attemptTime(len(f.entry)), f.ended)
+	b.proposer.propose(f.entry, attemptTime(len(f.entry)), f.onAttemptDone)
 	b.mu.Lock()
 }
 
-// attemptTime returns the time after which a proposal of that size counts as lost. A large one takes long to reach slow disks over slow lines.
+// attemptTime returns the time after which a proposal of that size counts as lost. A large one takes long to reach slow disks over slow links.
 func attemptTime(size int) time.Duration {
 	return attemptTimeout + time.Duration(size)*time.Second/attemptBytes
 }
 
-// attemptEnded notes the end of one proposal of f. It does not mean that the batch was applied; see Batcher. It takes mu.
-func (b *Batcher[L]) attemptEnded(f *Batch[L], err error) {
+// attemptDone records the end of one proposal of f. It does not mean that the batch was applied; see Batcher. It takes mu.
+func (b *Batcher[L]) attemptDone(f *Batch[L], err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f.end(err, b.clock()+retryDelay)
 	b.recycle(f)
 }
 
-// claimEnded is attemptEnded for the claim with a nonce. The function that it returns takes mu.
-func (b *Batcher[L]) claimEnded(nonce uint64) func(error) {
+// incarnationAttemptDone is attemptDone for the incarnation request with a nonce. The function that it returns takes mu.
+func (b *Batcher[L]) incarnationAttemptDone(nonce uint64) func(error) {
 	return func(err error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.claim.nonce == nonce {
-			b.claim.end(err, b.clock()+retryDelay)
+		if b.incarnationRequest.nonce == nonce {
+			b.incarnationRequest.end(err, b.clock()+retryDelay)
 		}
 	}
 }
 
-// wantIncarnation starts a claim; nothing else is proposed until it is granted.
-func (b *Batcher[L]) wantIncarnation() {
+// requestIncarnation starts a request for a new incarnation; nothing else is proposed until it is granted.
+func (b *Batcher[L]) requestIncarnation() {
 	nonce := b.o.Seed()
-	for nonce == 0 || nonce == b.claim.nonce {
+	for nonce == 0 || nonce == b.incarnationRequest.nonce {
 		nonce = b.o.Seed()
 	}
-	b.claim = claim{wanted: true, nonce: nonce, entry: b.o.Incarnate(b.to.ID(), nonce)}
+	b.incarnationRequest = incarnationRequest{pending: true, nonce: nonce, entry: b.o.Incarnate(b.proposer.ID(), nonce)}
 }
 
-// voidFlight moves the batches in flight to the front of the waiting ones, since the log guarantees that their proposals will not be applied.
-func (b *Batcher[L]) voidFlight() {
-	kept := b.flight[:0]
-	var void []*Batch[L]
-	for _, f := range b.flight {
-		if f.pinned {
-			kept = append(kept, f)
+// requeueInFlight moves the batches in flight to the front of the waiting ones, since the log guarantees that their proposals will not be applied.
+func (b *Batcher[L]) requeueInFlight() {
+	remaining := b.inFlight[:0]
+	var requeued []*Batch[L]
+	for _, f := range b.inFlight {
+		if f.applying {
+			remaining = append(remaining, f)
 			continue
 		}
-		f.void()
+		f.invalidate()
 		f.sealed = false
-		void = append(void, f)
+		requeued = append(requeued, f)
 	}
-	b.flight = kept
-	b.waiting = append(void, b.waiting...)
+	b.inFlight = remaining
+	b.waiting = append(requeued, b.waiting...)
 }
 
 // leaderChanged proposes batches again that the previous leader may have lost. It takes mu.
@@ -189,17 +190,17 @@ func (b *Batcher[L]) leaderChanged(l Leader) {
 	if !l.Known {
 		return
 	}
-	for _, f := range b.flight {
-		f.again = f.again || f.term != l.Term
+	for _, f := range b.inFlight {
+		f.retryNow = f.retryNow || f.term != l.Term
 		f.retryAt = 0
 	}
-	b.claim.again = b.claim.again || b.claim.term != l.Term
-	b.claim.retryAt = 0
+	b.incarnationRequest.retryNow = b.incarnationRequest.retryNow || b.incarnationRequest.term != l.Term
+	b.incarnationRequest.retryAt = 0
 	b.pump()
 }
 
-// leaderAtStart sets the leader that was known before leaderChanged was registered, unless that has been called meanwhile. It takes mu.
-func (b *Batcher[L]) leaderAtStart(l Leader) {
+// setInitialLeader sets the leader that was known before leaderChanged was registered, unless that has been called meanwhile. It takes mu.
+func (b *Batcher[L]) setInitialLeader(l Leader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.leader == (Leader{}) {
@@ -208,7 +209,7 @@ func (b *Batcher[L]) leaderAtStart(l Leader) {
 	}
 }
 
-// run is the batcher's clock; it ends with Close. It takes mu.
+// run calls tick until Close. It takes mu.
 func (b *Batcher[L]) run() {
 	timer := time.NewTimer(batcherTick)
 	defer timer.Stop()
@@ -218,7 +219,7 @@ func (b *Batcher[L]) run() {
 			if b.tick() {
 				timer.Reset(batcherTick)
 			} else {
-				timer.Reset(batcherRest)
+				timer.Reset(batcherIdleTick)
 			}
 		case <-b.stop:
 			return
@@ -226,25 +227,25 @@ func (b *Batcher[L]) run() {
 	}
 }
 
-// tick gives up old batches and proposes others again. It reports whether there was anything under way. It takes mu.
+// tick abandons expired batches and retries others. It reports whether anything was in progress. It takes mu.
 func (b *Batcher[L]) tick() (busy bool) {
-	behind := b.to.behind()
+	lag := b.proposer.applyLag()
 	b.mu.Lock()
 	if b.closed {
 		b.mu.Unlock()
 		return false
 	}
-	busy = behind > 0 || b.claim.wanted || len(b.flight)+len(b.waiting) > 0
+	busy = lag > 0 || b.incarnationRequest.pending || len(b.inFlight)+len(b.waiting) > 0
 	now := b.clock()
-	flying := len(b.flight)
-	given := b.give(func(x *Batch[L]) bool { return now-x.opened > b.o.WriteTimeout })
-	if len(b.flight) < flying && !b.claim.wanted {
-		b.wantIncarnation() // there is a gap in the numbers now
+	inFlight := len(b.inFlight)
+	abandoned := b.abandon(func(x *Batch[L]) bool { return now-x.openedAt > b.o.WriteTimeout })
+	if len(b.inFlight) < inFlight && !b.incarnationRequest.pending {
+		b.requestIncarnation() // there is a gap in the numbers now
 	}
 	b.pump()
-	b.busy.Store(len(b.waiting) >= b.o.WaitingMax || behind >= b.o.BehindMax)
+	b.busy.Store(len(b.waiting) >= b.o.WaitingMax || lag >= b.o.ApplyLagMax)
 	b.mu.Unlock()
-	b.decideAll(given)
+	b.decideAll(abandoned)
 	return busy
 }
 
@@ -255,51 +256,50 @@ func (b *Batcher[L]) wakeUp() {
 	b.pump()
 }
 
-// give removes the batches for which up returns true, except those being applied, and notes their fate. That has to be done now, since an entry that
-// is committed later may hold one of them.
-func (b *Batcher[L]) give(up func(*Batch[L]) bool) []*Batch[L] {
-	var given []*Batch[L]
+// abandon removes the batches for which shouldAbandon returns true, except those being applied, and records their outcome. That has to be done now, since an entry that is committed later may hold one of them.
+func (b *Batcher[L]) abandon(shouldAbandon func(*Batch[L]) bool) []*Batch[L] {
+	var abandoned []*Batch[L]
 	take := func(x *Batch[L]) bool {
-		if x.pinned || x.empty() || !up(x) {
+		if x.applying || x.empty() || !shouldAbandon(x) {
 			return false
 		}
-		x.fate = x.verdict()
-		b.counts.GivenUp++
-		given = append(given, x)
+		x.abandonErr = x.abandonError()
+		b.counts.Abandoned++
+		abandoned = append(abandoned, x)
 		return true
 	}
-	b.flight = slices.DeleteFunc(b.flight, take)
+	b.inFlight = slices.DeleteFunc(b.inFlight, take)
 	b.waiting = slices.DeleteFunc(b.waiting, take)
 	if take(b.open) {
-		b.open = b.fresh()
+		b.open = b.newBatch()
 	}
-	return given
+	return abandoned
 }
 
-// decideAll reports the fate of batches that were given up. It takes mu.
-func (b *Batcher[L]) decideAll(given []*Batch[L]) {
-	for _, x := range given {
-		b.decide(x, x.fate)
+// decideAll reports the outcome of abandoned batches. It takes mu.
+func (b *Batcher[L]) decideAll(abandoned []*Batch[L]) {
+	for _, x := range abandoned {
+		b.decide(x, x.abandonErr)
 	}
 }
 
-// decide reports the fate of a batch that is in none of the lists any more. It takes mu.
+// decide reports the outcome of a batch that is no longer in any list. It takes mu.
 func (b *Batcher[L]) decide(x *Batch[L], err error) {
 	b.o.Decided(x, err)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	x.decided = true
 	b.recycle(x)
-	if b.idle != nil && b.empty() {
-		for _, done := range b.idle {
+	if b.drainWaiters != nil && b.empty() {
+		for _, done := range b.drainWaiters {
 			close(done)
 		}
-		b.idle = nil
+		b.drainWaiters = nil
 	}
 }
 
 func (b *Batcher[L]) empty() bool {
-	return len(b.flight) == 0 && len(b.waiting) == 0 && b.open.empty()
+	return len(b.inFlight) == 0 && len(b.waiting) == 0 && b.open.empty()
 }
 
 // recycle keeps a batch for its next use when no proposal can refer to it any more.
@@ -311,15 +311,15 @@ func (b *Batcher[L]) recycle(x *Batch[L]) {
 	b.free = append(b.free, x)
 }
 
-// fresh returns an empty batch.
-func (b *Batcher[L]) fresh() *Batch[L] {
+// newBatch returns an empty batch.
+func (b *Batcher[L]) newBatch() *Batch[L] {
 	var x *Batch[L]
 	if n := len(b.free); n > 0 {
 		x = b.free[n-1]
 		b.free = b.free[:n-1]
 	} else {
 		x = &Batch[L]{}
-		x.ended = func(err error) { b.attemptEnded(x, err) }
+		x.onAttemptDone = func(err error) { b.attemptDone(x, err) }
 	}
 	x.Local = b.o.NewLocal()
 	return x

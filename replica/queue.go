@@ -2,8 +2,7 @@ package replica
 
 import "sync"
 
-// queue passes items of many goroutines to one. It has no limit of its own, since the pushing side is bounded: by requests in flight, and by reads of
-// an event loop.
+// queue passes items from many goroutines to one. It has no limit of its own, since the producers are bounded: by the requests in flight, and by the reads of an event loop.
 type queue[T any] struct {
 	mu     sync.Mutex
 	items  []T

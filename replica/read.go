@@ -7,36 +7,34 @@ import (
 	"github.com/lni/dragonboat/v4"
 )
 
-// errAgain: the read was refused and has to be asked for again.
-var errAgain = errors.New("replica: read turned away")
+// errRetryRead means that the read was refused and has to be retried.
+var errRetryRead = errors.New("replica: read turned away")
 
-// read waits until this node may read.
-type read struct {
-	state  *dragonboat.RequestState // nil: refused, and to be asked for again
-	leader *Leader                  // when it was asked
-	asked  time.Time                // zero until the clock was first read for it, which is seldom necessary
-	done   func(error)
+// pendingRead is a call of ReadIndex that waits until this node may read.
+type pendingRead struct {
+	state       *dragonboat.RequestState // nil if the request was refused and has to be retried
+	leader      *Leader                  // the leader at the time of the request
+	requestedAt time.Time                // zero until the clock was first read for it, which is seldom necessary
+	done        func(error)
 }
 
-// ReadIndex calls done(nil) when this node has applied everything that was committed on any node when ReadIndex was called. Reads of the local
-// machine are then linearizable. done is called exactly once, from another goroutine or before ReadIndex returns, and must not block. It gets
-// ErrNoQuorum after Options.ReadTimeout, and ErrClosed when the replica closes.
+// ReadIndex calls done(nil) when this node has applied everything that was committed on any node when ReadIndex was called. Reads of the local machine are then linearizable. done is called exactly once, from another goroutine or before ReadIndex returns, and must not block. It gets ErrNoQuorum after Options.ReadTimeout, and ErrClosed when the replica closes.
 //
-// A call costs a trip to Raft's goroutine and back, for any number of reads. So event loops call it once a turn.
+// A call costs a trip to Raft's goroutine and back, for any number of reads. So event loops call it once per iteration.
 func (r *Replica) ReadIndex(done func(error)) {
-	if r.ReadsAtOnce() {
+	if r.IsSingleNode() {
 		done(nil)
 		return
 	}
-	item := read{leader: r.leader.Load(), done: done}
-	item.state, _ = r.askIndex() // refused: awaitReads asks again
+	item := pendingRead{leader: r.leader.Load(), done: done}
+	item.state, _ = r.requestReadIndex() // if it is refused, awaitReads retries
 	if !r.reads.push(item) {
 		done(ErrClosed)
 	}
 }
 
-// askIndex does not use INodeUser's ReadIndex, which does not wake Raft's goroutine, so that a read would wait for the next tick.
-func (r *Replica) askIndex() (*dragonboat.RequestState, error) {
+// requestReadIndex does not use INodeUser's ReadIndex, which does not wake Raft's goroutine, so that a read would wait for the next tick.
+func (r *Replica) requestReadIndex() (*dragonboat.RequestState, error) {
 	r.calls.RLock()
 	defer r.calls.RUnlock()
 	if r.calls.closed {
@@ -45,38 +43,37 @@ func (r *Replica) askIndex() (*dragonboat.RequestState, error) {
 	return r.nodeHost.ReadIndex(shardID, r.opts.ReadTimeout)
 }
 
-// awaitReads answers reads in the order in which they were asked, which is that of the answers. When one is not answered in time, the reads behind it
-// stop waiting for it, and all are checked now and then; see lateReads.
+// awaitReads completes reads in the order of their requests, which is the order of the answers. When one is not answered in time, the reads after it stop waiting for it, and all are polled; see overdueReads.
 func (r *Replica) awaitReads() {
-	poll := time.NewTicker(pollEvery)
+	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
-	late := lateReads{r: r}
-	var items []read
+	overdue := overdueReads{r: r}
+	var items []pendingRead
 	for {
 		clear(items)
 		items = r.reads.take(items[:0])
 		for i := range items {
-			err := r.readable(&items[i], &late, poll.C)
-			if err == errAgain {
-				late.add(items[i:])
+			err := r.awaitRead(&items[i], &overdue, poll.C)
+			if err == errRetryRead {
+				overdue.add(items[i:])
 				break
 			}
-			r.silence.read(err)
+			r.singleNode.onReadResult(err)
 			items[i].done(err)
 		}
-		if len(items) > 0 && len(late.list) == 0 {
+		if len(items) > 0 && len(overdue.list) == 0 {
 			continue
 		}
-		var look <-chan time.Time
-		if len(late.list) > 0 {
-			look = poll.C
+		var retryTick <-chan time.Time
+		if len(overdue.list) > 0 {
+			retryTick = poll.C
 		}
 		select {
 		case <-r.reads.wake:
-		case <-look:
-			late.look()
+		case <-retryTick:
+			overdue.poll()
 		case <-r.stop:
-			late.close()
+			overdue.close()
 			for _, item := range r.reads.close() {
 				item.done(ErrClosed)
 			}
@@ -85,10 +82,10 @@ func (r *Replica) awaitReads() {
 	}
 }
 
-// readable waits until this node may read, by our own clock. dragonboat's clock stands still while the goroutine that drives it waits for the disk.
-func (r *Replica) readable(item *read, late *lateReads, poll <-chan time.Time) error {
+// awaitRead waits until this node may read, by our own clock. dragonboat's clock stands still while the goroutine that drives it waits for the disk.
+func (r *Replica) awaitRead(item *pendingRead, overdue *overdueReads, poll <-chan time.Time) error {
 	if item.state == nil {
-		return errAgain
+		return errRetryRead
 	}
 	for {
 		select {
@@ -100,9 +97,9 @@ func (r *Replica) readable(item *read, late *lateReads, poll <-chan time.Time) e
 		case result := <-item.state.AppliedC():
 			return readOutcome(item.state, result)
 		case <-poll:
-			late.look()
-			if r.lost(item, time.Now()) { // a ticker that was not read for long delivers an old time
-				return errAgain
+			overdue.poll()
+			if r.isOverdue(item, time.Now()) { // a ticker that was not read for long delivers an old time
+				return errRetryRead
 			}
 		case <-r.stop:
 			return ErrClosed
@@ -110,18 +107,18 @@ func (r *Replica) readable(item *read, late *lateReads, poll <-chan time.Time) e
 	}
 }
 
-// lost reports whether the answer is overdue.
-func (r *Replica) lost(item *read, now time.Time) bool {
-	if item.asked.IsZero() {
-		item.asked = now
+// isOverdue reports whether the answer is overdue.
+func (r *Replica) isOverdue(item *pendingRead, now time.Time) bool {
+	if item.requestedAt.IsZero() {
+		item.requestedAt = now
 	}
-	return now.Sub(item.asked) > readAttempt || item.leader != r.leader.Load()
+	return now.Sub(item.requestedAt) > readRetryInterval || item.leader != r.leader.Load()
 }
 
 func readOutcome(state *dragonboat.RequestState, result dragonboat.RequestResult) error {
 	state.Release()
 	if !result.Completed() {
-		return errAgain
+		return errRetryRead
 	}
 	return nil
 }

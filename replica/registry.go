@@ -36,16 +36,16 @@ var errNoAddress = errors.New("replica: the address of that node is not known")
 
 // registry maps node ids to the addresses of their Raft transports. dragonboat asks it for every message stream, from many goroutines.
 type registry struct {
-	mu        sync.RWMutex
-	addresses map[uint64]string
-	links     map[uint64]int // how often the connection to a node was renewed; see Relink
+	mu          sync.RWMutex
+	addresses   map[uint64]string
+	generations map[uint64]int // how often the connection to a node was renewed; see Replica.Reconnect
 }
 
 var _ raftio.INodeRegistry = (*registry)(nil)
 var _ config.NodeRegistryFactory = (*registry)(nil)
 
 func newRegistry() *registry {
-	return &registry{addresses: make(map[uint64]string), links: make(map[uint64]int)}
+	return &registry{addresses: make(map[uint64]string), generations: make(map[uint64]int)}
 }
 
 // Create makes the registry its own factory.
@@ -87,16 +87,16 @@ func (r *registry) Resolve(_, replica uint64) (string, string, error) {
 	if !ok {
 		return "", "", errNoAddress
 	}
-	if link := r.links[replica]; link > 0 {
+	if link := r.generations[replica]; link > 0 {
 		return address, address + "#" + strconv.Itoa(link), nil
 	}
 	return address, address, nil
 }
 
-func (r *registry) relink(node uint64) {
+func (r *registry) reconnect(node uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.links[node]++
+	r.generations[node]++
 }
 
 // Close has nothing to close.

@@ -26,7 +26,7 @@ import (
 const (
 	shardID     = 1 // the one Raft group
 	execShards  = 4 // step workers of dragonboat; ours is the only group, so one works
-	logDBShards = 4 // our log knows no such shards, but dragonboat's flag file does
+	logDBShards = 4 // our log has no such shards, but dragonboat's flag file records the number
 )
 
 // Defaults and limits.
@@ -46,7 +46,7 @@ const (
 	restartKeepMax = 10_000 // entries that dragonboat keeps when it compacts the log at a restart
 
 	transferWait = 300 * time.Millisecond
-	pollEvery    = 10 * time.Millisecond // our own clock over waits that dragonboat should end
+	pollInterval = 10 * time.Millisecond // how often our own timeouts are checked, for waits that dragonboat should end
 )
 
 // Errors of requests.
@@ -80,17 +80,16 @@ type Options struct {
 	TLS        *TLS   // nil: every client of the transport is trusted
 	Machine    Machine
 	Logger     *slog.Logger
-	// Join is the id of the cluster that a new node joins, whose members have to add it. 0 forms a cluster of one. A directory that is in use keeps
-	// its cluster.
-	Join   uint64
-	Accept int // connections of other members, and of strangers, at once; 0: as many as the transport likes
+	// Join is the id of the group that a new node joins, whose members have to add it. 0 forms a group of one. A directory that is already in use keeps its group.
+	Join           uint64
+	ConnectionsMax int // limit of concurrent inbound connections, from members or anyone else; 0 is the transport's default
 	// Addresses are where the transports of other members are reached, as far as
 	// that is known before the machine is open; see SetAddress.
 	Addresses map[uint64]string
 
-	// OnLeader is told of every change of leader, one at a time and in order. It must not block.
+	// OnLeader is called for every leader change, one at a time and in order. It must not block.
 	OnLeader func(Leader)
-	// OnMembers is told of changes of the membership that this node has applied. It must not block.
+	// OnMembers is called for membership changes that this node has applied. It must not block.
 	OnMembers func()
 	// OnFatal is called with the reason just before the process panics because the log or the machine failed. A program may log the reason and exit
 	// there, so that it is the last line that the user reads.
@@ -106,17 +105,15 @@ type Options struct {
 	ElectionTicks  uint64
 	ReadTimeout    time.Duration
 
-	// The log is compacted when CompactBytes of commands were applied since it was
-	// last, or after CompactEvery if any were. What is kept for members that lag
-	// is bounded by KeepBytes.
+	// The log is compacted when CompactBytes of commands were applied since the last compaction, or after CompactEvery if any were. KeepBytes bounds what is retained for members that lag.
 	CompactBytes uint64
 	CompactEvery time.Duration
 	KeepBytes    uint64
 
-	Unapplied uint64 // bytes waiting to be applied from which a member refuses entries; see backlog
+	Unapplied uint64 // unapplied bytes above which a member drops entries; see backlog
 
-	// dragonboats has the member speak by dragonboat's own transport, as one of a group may: see replica/internal/raftwire.
-	dragonboats bool
+	// stockTransport makes the member use dragonboat's own transport, as other members of a group may: see replica/internal/raftwire.
+	stockTransport bool
 }
 
 // TLS names the PEM files of a transport on which both sides of a connection show a certificate. The node's certificate must name the host of its
@@ -161,59 +158,57 @@ func orElse[T comparable](value *T, fallback T) {
 type Replica struct {
 	opts  Options
 	log   *slog.Logger
-	home  *home
+	dir   *raftDir
 	id    identity
 	peers *registry
 	wire  *raftwire.Transport
 
-	nodeHost *dragonboat.NodeHost
-	user     dragonboat.INodeUser
-	belong   atomic.Pointer[membersSince] // as last read
-	sessions [sessionCount]*client.Session
-	session  atomic.Uint64
+	nodeHost   *dragonboat.NodeHost
+	user       dragonboat.INodeUser
+	membership atomic.Pointer[versionedMembership] // cached result of Membership
+	sessions   [sessionCount]*client.Session
+	session    atomic.Uint64
 
 	applied atomic.Uint64
 
-	applying atomic.Uint64 // the last entry passed to the machine
-	leader   atomic.Pointer[Leader]
-	leaders  atomic.Uint64 // changes of the leader
-	note     applyNote
-	led      uint64 // the last leader; the listener's goroutine only
-	hooks    struct {
+	applying      atomic.Uint64 // the last entry passed to the machine
+	leader        atomic.Pointer[Leader]
+	leaderChanges atomic.Uint64 // changes of the leader
+	marker        applyMarker
+	lastLeader    uint64 // used only by the listener's goroutine
+	hooks         struct {
 		mu     sync.Mutex
 		list   []func(Leader)
 		change chan struct{} // closed and replaced at every change
 	}
 
-	// calls is held shared around calls into dragonboat that would find it half
-	// closed otherwise, and says whether they may be made.
+	// calls is held shared around calls into dragonboat, which could otherwise find it half closed. closed says whether such calls are still allowed.
 	calls struct {
 		sync.RWMutex
 		closed bool
 	}
-	silence   silence
-	commits   *commits
-	ownDisk   ownDisk
-	backlog   backlog
-	send      func(raftpb.Message) // set by sendDirectly
-	disk      diskWatch
-	raftLog   *raftlog.Log // dragonboat's
-	proposed  atomic.Int64 // requests in the last proposal
-	proposals *queue[proposal]
-	reads     *queue[read]
-	compactor *compactor
-	stop      chan struct{}
-	workers   sync.WaitGroup
-	closing   sync.Once
-	closeErr  error
+	singleNode    singleNodeDetector
+	commitDelayer *commitDelayer
+	saveBarrier   saveBarrier
+	backlog       backlog
+	send          func(raftpb.Message) // set by hookSend
+	disk          diskWatch
+	raftLog       *raftlog.Log // the log that dragonboat uses
+	proposalSize  atomic.Int64 // requests in the last proposal
+	proposals     *queue[proposal]
+	reads         *queue[pendingRead]
+	compactor     *compactor
+	stop          chan struct{}
+	workers       sync.WaitGroup
+	closing       sync.Once
+	closeErr      error
 
-	told     chan raftpb.Message // messages that tell this node to take over; see insist
-	removing sync.Once
-	removed  chan struct{} // closed when this node knows that it was removed
+	timeoutNow chan raftpb.Message // TimeoutNow messages from the leader; see retryTimeoutNow
+	removing   sync.Once
+	removed    chan struct{} // closed when this node knows that it was removed
 }
 
-// Open starts this node's replica. In an empty directory it forms a group of one; otherwise it goes on from the last state. It returns when the
-// machine is open and the log is being replayed. AwaitLeader and ReadIndex wait for more.
+// Open starts this node's replica. In an empty directory it forms a group of one; otherwise it resumes from the last state. It returns when the machine is open and the log is being replayed. AwaitLeader and ReadIndex wait for more.
 func Open(opts Options) (*Replica, error) {
 	opts.setDefaults()
 	for _, address := range []string{opts.Address, opts.Listen} {
@@ -222,33 +217,33 @@ func Open(opts Options) (*Replica, error) {
 		}
 	}
 	routeLogs(opts.Logger, opts.OnFatal)
-	home, err := openHome(opts.FS, opts.Dir)
+	dir, err := openRaftDir(opts.FS, opts.Dir)
 	if err != nil {
 		return nil, err
 	}
 	r := &Replica{
-		opts: opts, log: opts.Logger, home: home, peers: newRegistry(),
-		proposals: newQueue[proposal](), reads: newQueue[read](), stop: make(chan struct{}),
-		removed: make(chan struct{}), told: make(chan raftpb.Message, 1),
+		opts: opts, log: opts.Logger, dir: dir, peers: newRegistry(),
+		proposals: newQueue[proposal](), reads: newQueue[pendingRead](), stop: make(chan struct{}),
+		removed: make(chan struct{}), timeoutNow: make(chan raftpb.Message, 1),
 	}
 	r.wire = raftwire.New(r.log)
-	r.wire.Limit(r.opts.Accept)
+	r.wire.Limit(r.opts.ConnectionsMax)
 	if r.opts.TLS != nil {
 		r.wire.Allow(r.opts.TLS.Names)
 	}
-	r.commits = newCommits(nil)
-	r.backlog.most, r.backlog.apart = opts.Unapplied, opts.Tick*time.Duration(opts.HeartbeatTicks)/2
-	r.backlog.atWork = func() bool { return r.applying.Load() > r.applied.Load() }
+	r.commitDelayer = newCommitDelayer(nil)
+	r.backlog.bytesMax, r.backlog.heartbeatGapMin = opts.Unapplied, opts.Tick*time.Duration(opts.HeartbeatTicks)/2
+	r.backlog.isApplying = func() bool { return r.applying.Load() > r.applied.Load() }
 	r.leader.Store(&Leader{})
 	r.hooks.change = make(chan struct{})
 	if err := r.open(); err != nil {
-		return nil, errors.Join(err, home.close())
+		return nil, errors.Join(err, dir.close())
 	}
 	return r, nil
 }
 
 func (r *Replica) open() error {
-	id, err := r.home.load(r.opts.Join)
+	id, err := r.dir.load(r.opts.Join)
 	if err != nil {
 		return err
 	}
@@ -256,7 +251,7 @@ func (r *Replica) open() error {
 	if err != nil {
 		return fmt.Errorf("replica: host name: %w", err)
 	}
-	if err := r.home.adopt(host); err != nil {
+	if err := r.dir.adopt(host); err != nil {
 		return err
 	}
 	r.id = id
@@ -268,16 +263,16 @@ func (r *Replica) open() error {
 	if err != nil {
 		return fmt.Errorf("replica: open the machine: %w", err)
 	}
-	r.note.open(&r.opts)
+	r.marker.open(&r.opts)
 	if err := r.start(opened); err != nil {
-		return errors.Join(err, r.note.close(), r.opts.Machine.Close())
+		return errors.Join(err, r.marker.close(), r.opts.Machine.Close())
 	}
 	return nil
 }
 
 // start starts dragonboat when the machine is open.
 func (r *Replica) start(opened uint64) error {
-	fresh := r.id.state != r.id.state.complete()
+	fresh := r.id.state != r.id.state.completed()
 	if opened > 0 && fresh {
 		return fmt.Errorf("%w: %s holds state up to index %d, but the Raft log in %s is new; restore both from the same backup",
 			ErrDamaged, r.opts.MachineDir, opened, r.opts.Dir)
@@ -302,11 +297,11 @@ func (r *Replica) start(opened uint64) error {
 		r.user, err = nodeHost.GetNodeUser(shardID)
 	}
 	if err == nil {
-		r.backlog.watch(r.user)
+		r.backlog.attach(r.user)
 	}
 	if err == nil && fresh {
-		r.id.state = r.id.state.complete()
-		err = r.home.save(r.id)
+		r.id.state = r.id.state.completed()
+		err = r.dir.save(r.id)
 	}
 	if err != nil {
 		nodeHost.Close()
@@ -318,18 +313,18 @@ func (r *Replica) start(opened uint64) error {
 	r.workers.Go(r.awaitProposals)
 	r.workers.Go(r.awaitReads)
 	r.workers.Go(r.compactor.run)
-	r.workers.Go(r.hurry)
-	r.workers.Go(r.insist)
+	r.workers.Go(r.electSoleVoter)
+	r.workers.Go(r.retryTimeoutNow)
 	return nil
 }
 
 // joined reports that the node was added to a group that others had formed.
-func (r *Replica) joined() bool { return r.id.state.complete() == joined }
+func (r *Replica) joined() bool { return r.id.state.completed() == joined }
 
 func (r *Replica) machine(opened uint64) statemachine.CreateOnDiskStateMachineFunc {
 	return func(uint64, uint64) statemachine.IOnDiskStateMachine {
-		return &driven{machine: r.opts.Machine, opened: opened, applied: &r.applied, applying: &r.applying, onBatch: r.compactor.appliedBatch, onOpen: r.sendDirectly,
-			recovering: &r.backlog.recovering, note: &r.note}
+		return &machineAdapter{machine: r.opts.Machine, openedIndex: opened, applied: &r.applied, applying: &r.applying, onBatch: r.compactor.appliedBatch, onOpen: r.hookSend,
+			recovering: &r.backlog.recovering, marker: &r.marker}
 	}
 }
 
@@ -355,7 +350,7 @@ func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 		Expert: config.ExpertConfig{
 			FS:                  r.opts.FS,
 			LogDB:               logDB,
-			LogDBFactory:        raftLogs{&r.disk, func(l *raftlog.Log) { r.raftLog = l }, r.saved},
+			LogDBFactory:        logFactory{&r.disk, func(l *raftlog.Log) { r.raftLog = l }, r.onSaved},
 			Engine:              config.EngineConfig{ExecShards: execShards, CommitShards: 4, ApplyShards: 4, SnapshotShards: 8, CloseShards: 4},
 			NodeRegistryFactory: r.peers,
 			TransportFactory:    r.transport(),
@@ -365,10 +360,10 @@ func (r *Replica) nodeHostConfig() config.NodeHostConfig {
 
 // transport returns nil for dragonboat's own.
 func (r *Replica) transport() config.TransportFactory {
-	if r.opts.dragonboats {
+	if r.opts.stockTransport {
 		return nil
 	}
-	return insisting{r.wire, r.told, r.commits.asked, r.compactor.has, r.backlog.refuse}
+	return inspectingTransport{r.wire, r.timeoutNow, r.commitDelayer.markActive, r.compactor.recordProgress, r.backlog.filter}
 }
 
 // config always describes a node that joined as one that does not vote. It was added as that, and the log or the snapshot makes it a voter again.
@@ -388,21 +383,21 @@ func (r *Replica) config() config.Config {
 // answered with ErrUnknown or ErrClosed before Close returns.
 func (r *Replica) Close() error {
 	r.closing.Do(func() {
-		r.silence.spoke(r.awaitSync) // from now on no read is answered at once
+		r.singleNode.beforeSend(r.awaitSync) // from now on no read is answered without Raft
 		r.giveUpLeadership()
 		close(r.stop)
-		r.commits.stop()
+		r.commitDelayer.stop()
 		r.workers.Wait()
 		r.calls.Lock()
 		r.calls.closed = true
 		r.calls.Unlock()
 		r.nodeHost.Close()
-		r.closeErr = errors.Join(r.opts.Machine.Close(), r.note.close(), r.home.close())
+		r.closeErr = errors.Join(r.opts.Machine.Close(), r.marker.close(), r.dir.close())
 	})
 	return r.closeErr
 }
 
-// giveUpLeadership saves the other members an election timeout. It asks them in turn until one takes over.
+// giveUpLeadership saves the other members an election timeout. It asks one after the other until one takes over.
 func (r *Replica) giveUpLeadership() {
 	m := r.Membership()
 	for _, node := range m.Voters {
@@ -418,7 +413,7 @@ func (r *Replica) giveUpLeadership() {
 	}
 }
 
-// ID returns this node's id, which it keeps for ever.
+// ID returns this node's id, which never changes.
 func (r *Replica) ID() uint64 { return r.id.node }
 
 // Cluster returns the id of the cluster that this node belongs to.
@@ -428,8 +423,8 @@ func (r *Replica) Cluster() uint64 { return r.id.cluster }
 // count.
 func (r *Replica) Applied() uint64 { return r.applied.Load() }
 
-// skipTo notes the last entry in an installed snapshot. Later ones may have been applied by now.
-func (r *Replica) skipTo(index uint64) {
+// advanceApplied records the last entry of an installed snapshot. Later ones may have been applied by now.
+func (r *Replica) advanceApplied(index uint64) {
 	for old := r.applied.Load(); old < index && !r.applied.CompareAndSwap(old, index); old = r.applied.Load() {
 	}
 }
@@ -465,16 +460,16 @@ func (r *Replica) awaitLeader(ctx context.Context, fits func(Leader) bool) error
 func (r *Replica) SetAddress(node uint64, address string) {
 	if before, _ := r.peers.address(node); before != address {
 		r.peers.set(node, address)
-		r.wire.Relink(node)
+		r.wire.Reconnect(node)
 	}
 }
 
-// Relink makes later messages to a node use a new connection. dragonboat notices a dead connection only by losing a message on it, and then waits for
+// Reconnect makes later messages to a node use a new connection. dragonboat notices a dead connection only by losing a message on it, and then waits for
 // up to a second. Between two followers that message is the vote that an election needs. So call this for a node that was restarted or could not be
 // reached.
-func (r *Replica) Relink(node uint64) {
-	r.peers.relink(node)
-	r.wire.Relink(node)
+func (r *Replica) Reconnect(node uint64) {
+	r.peers.reconnect(node)
+	r.wire.Reconnect(node)
 }
 
 // Address returns the address of a node's Raft transport, or "" if it is not known.
@@ -504,9 +499,9 @@ func (l listener) LeaderUpdated(info raftio.LeaderInfo) {
 	} else {
 		r.log.Info("The group has no leader", "term", leader.Term)
 	}
-	if known && leader.ID != r.led {
-		r.led = leader.ID
-		r.leaders.Add(1)
+	if known && leader.ID != r.lastLeader {
+		r.lastLeader = leader.ID
+		r.leaderChanges.Add(1)
 	}
 	r.leader.Store(&leader)
 	r.hooks.mu.Lock()

@@ -14,7 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-const patience = time.Minute // how long a test waits for an event that must happen
+const testTimeout = time.Minute // how long a test waits for an event that must happen
 
 // freeAddress returns a loopback address nobody listens on.
 func freeAddress(t testing.TB) string {
@@ -45,7 +45,7 @@ func mustOpen(t testing.TB, o Options) *Replica {
 		t.Fatalf("Open: %v", err)
 	}
 	t.Cleanup(func() { _ = r.Close() })
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := r.AwaitLeader(ctx); err != nil {
 		t.Fatalf("no leader: %v", err)
@@ -57,7 +57,7 @@ func mustOpen(t testing.TB, o Options) *Replica {
 func proposeNow(t testing.TB, r *Replica, data string) error {
 	t.Helper()
 	done := make(chan error, 2)
-	r.propose([]byte(data), patience, func(err error) { done <- err })
+	r.propose([]byte(data), testTimeout, func(err error) { done <- err })
 	return await(t, done)
 }
 
@@ -73,7 +73,7 @@ func await[T any](t testing.TB, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("nothing happened")
 		panic("unreachable")
 	}

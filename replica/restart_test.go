@@ -76,7 +76,7 @@ func TestRestart(t *testing.T) {
 // renameHost makes a directory look as if it had been written on another host.
 func renameHost(t *testing.T, dir, host string) {
 	t.Helper()
-	h, err := openHome(vfs.Default, dir)
+	h, err := openRaftDir(vfs.Default, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestOpenRefuses(t *testing.T) {
 		}, ErrDamaged},
 		{"files of the log lost", func(t *testing.T, dir string) { remove(t, logDir(t, dir), "") }, ErrDamaged},
 		{"in use", func(t *testing.T, dir string) {
-			h, err := openHome(vfs.Default, dir)
+			h, err := openRaftDir(vfs.Default, dir)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -198,7 +198,7 @@ func TestPowerLoss(t *testing.T) {
 		if err := readNow(t, r); err != nil {
 			t.Fatalf("round %d: ReadIndex: %v", round, err)
 		}
-		checkKept(t, round, acknowledged, m.log())
+		checkSurvived(t, round, acknowledged, m.log())
 		acknowledged = m.log() // writes that came back may not be lost later either
 		for range chance.IntN(200) {
 			d := fmt.Sprint(next)
@@ -225,7 +225,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-func checkKept(t *testing.T, round int, acknowledged, log []string) {
+func checkSurvived(t *testing.T, round int, acknowledged, log []string) {
 	t.Helper()
 	if len(log) < len(acknowledged) || !slices.Equal(log[:len(acknowledged)], acknowledged) {
 		t.Fatalf("round %d: machine holds %q, of which %q were acknowledged", round, log, acknowledged)
@@ -248,7 +248,7 @@ func TestPowerLossInFirstStart(t *testing.T) {
 		if !complete {
 			id := r.id
 			id.state = forming
-			if err := r.home.save(id); err != nil {
+			if err := r.dir.save(id); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -274,8 +274,7 @@ func TestPowerLossInFirstStart(t *testing.T) {
 	}
 }
 
-// TestReadsSeeWrites reads beside writers: a read that starts after a write was
-// answered must see it.
+// TestReadsSeeWrites reads concurrently with writers: a read that starts after a write was acknowledged must see it.
 func TestReadsSeeWrites(t *testing.T) {
 	m := newCounting()
 	r := mustOpen(t, testOptions(t, m))
@@ -347,12 +346,12 @@ func TestReadsGiveUp(t *testing.T) {
 
 // TestCloseUnderLoad closes a replica under load. Every waiting call gets one answer, and soon.
 func TestCloseUnderLoad(t *testing.T) {
-	const rounds, atMost = 3, 2 * time.Second // the best round counts, as the machine may be busy
+	const rounds, limit = 3, 2 * time.Second // the best round counts, as the machine may be busy
 	took := time.Hour
-	for round := 0; round < rounds && took > atMost; round++ {
+	for round := 0; round < rounds && took > limit; round++ {
 		took = closeUnderLoad(t)
 	}
-	if took > atMost {
+	if took > limit {
 		t.Errorf("Close took %v", took)
 	}
 }
@@ -395,7 +394,7 @@ func TestDrain(t *testing.T) {
 	for range cap(c) {
 		p.enqueue(c, []byte("body"))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := p.batcher.Load().Drain(ctx); err != nil {
 		t.Fatalf("Drain: %v", err)
@@ -442,7 +441,7 @@ func awaitFirst(t *testing.T, r *Replica, first uint64) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); <-tick.C {
 		if r.Info().LogFirst >= first {
 			return
 		}

@@ -40,7 +40,7 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 	addVoter(t, first, second.ID())
 	proposeAll(t, first, []string{"x"})
 	await(t, reached)
-	if err := first.askTransfer(second.ID()); err != nil {
+	if err := first.requestTransfer(second.ID()); err != nil {
 		t.Fatal(err)
 	}
 	until(t, func() error { // the leader drops proposals once the hand-over has begun
@@ -60,7 +60,7 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 
 // TestSourceIsNotBelieved: dragonboat would ask the registry to note the sender that a message claims, and the registry panics if that is no member.
 func TestSourceIsNotBelieved(t *testing.T) {
-	to := insisting{raftwire.New(slog.New(slog.DiscardHandler)), make(chan raftpb.Message, 1), nil, nil, new(backlog).refuse}
+	to := inspectingTransport{raftwire.New(slog.New(slog.DiscardHandler)), make(chan raftpb.Message, 1), nil, nil, new(backlog).filter}
 	arrived, address := make(chan raftpb.MessageBatch, 1), freeAddress(t)
 	to.Create(config.NodeHostConfig{ListenAddress: address}, func(b raftpb.MessageBatch) { arrived <- b }, nil)
 	if err := to.Start(); err != nil {

@@ -48,7 +48,7 @@ func (g *group) joinWith(by int, dragonboats bool) *Replica {
 	g.t.Helper()
 	m := newCounting()
 	o := testOptions(g.t, m)
-	o.Join, o.dragonboats = g.replicas[0].Cluster(), dragonboats
+	o.Join, o.stockTransport = g.replicas[0].Cluster(), dragonboats
 	r, err := Open(o)
 	if err != nil {
 		g.t.Fatalf("Open: %v", err)
@@ -94,7 +94,7 @@ func (g *group) role(r *Replica, want Role) {
 }
 
 func soon(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -105,7 +105,7 @@ func until(t testing.TB, holds func() error) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	err := holds()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(testTimeout); err != nil && time.Now().Before(end); <-tick.C {
 		err = holds()
 	}
 	if err != nil {
@@ -128,8 +128,8 @@ func TestMembershipDoesNotWaitForApply(t *testing.T) {
 	before := r.Membership()
 	reached, ends := make(chan struct{}), make(chan struct{})
 	m.onApply = func(Entry) { close(reached); <-ends }
-	told := make(chan error, 1)
-	r.propose([]byte("b"), patience, func(err error) { told <- err })
+	result := make(chan error, 1)
+	r.propose([]byte("b"), testTimeout, func(err error) { result <- err })
 	await(t, reached)
 	during := make(chan Membership, 1)
 	go func() { during <- r.Membership() }()
@@ -138,11 +138,11 @@ func TestMembershipDoesNotWaitForApply(t *testing.T) {
 		if !reflect.DeepEqual(got, before) {
 			t.Errorf("%v while an entry is applied, %v before", got, before)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("Membership waits for what is being applied")
 	}
 	close(ends)
-	if err := await(t, told); err != nil {
+	if err := await(t, result); err != nil {
 		t.Error(err)
 	}
 }

@@ -22,14 +22,14 @@ func TestSecondNode(t *testing.T) {
 	if err := r1.Snapshot(); err != nil {
 		t.Fatalf("Snapshot: %v", err)
 	}
-	if err := readNow(t, r1); err != nil || !r1.ReadsAtOnce() {
-		t.Errorf("a node alone: ReadIndex = %v, ReadsAtOnce = %v", err, r1.ReadsAtOnce())
+	if err := readNow(t, r1); err != nil || !r1.IsSingleNode() {
+		t.Errorf("a node alone: ReadIndex = %v, ReadsAtOnce = %v", err, r1.IsSingleNode())
 	}
 	awaitFirst(t, r1, 4) // the log alone would not be enough
 
-	r2 := openBeside(t, r1, o2)
+	r2 := openJoiner(t, r1, o2)
 	addVoter(t, r1, r2.ID())
-	if r1.ReadsAtOnce() {
+	if r1.IsSingleNode() {
 		t.Error("a node that has a second one beside it reads without asking it")
 	}
 	proposeAll(t, r1, []string{"f"})
@@ -85,7 +85,7 @@ func TestSnapshotCounts(t *testing.T) {
 		t.Fatalf("Snapshot: %v", err)
 	}
 	awaitFirst(t, r1, 4)
-	r2 := openBeside(t, r1, o2)
+	r2 := openJoiner(t, r1, o2)
 	if err := r1.AddLearner(soon(t), r2.ID()); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func lead(t *testing.T, r, other *Replica) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); <-tick.C {
 		if r.Leader().Self {
 			return
 		}
@@ -143,7 +143,7 @@ func TestLeaderChanges(t *testing.T) {
 	addVoter(t, p.replica, r.ID())
 
 	stop := make(chan struct{})
-	told := make([]int, clients) // acknowledged requests of each client
+	acked := make([]int, clients) // acknowledged requests of each client
 	var all sync.WaitGroup
 	for i := range clients {
 		all.Go(func() {
@@ -153,7 +153,7 @@ func TestLeaderChanges(t *testing.T) {
 					t.Errorf("client %d: %v", i, err)
 					return
 				}
-				told[i]++
+				acked[i]++
 			}
 		})
 	}
@@ -185,13 +185,13 @@ func TestLeaderChanges(t *testing.T) {
 			applied[client]++
 		}
 	}
-	if !slices.Equal(applied, told) {
-		t.Errorf("applied %v requests, told %v", applied, told)
+	if !slices.Equal(applied, acked) {
+		t.Errorf("applied %v requests, told %v", applied, acked)
 	}
 }
 
-// openBeside opens a node that is to join r1's cluster. Each knows where the other is.
-func openBeside(t *testing.T, r1 *Replica, o Options) *Replica {
+// openJoiner opens a node that is to join r1's cluster. Each knows where the other is.
+func openJoiner(t *testing.T, r1 *Replica, o Options) *Replica {
 	t.Helper()
 	o.Join = r1.Cluster()
 	r, err := Open(o)

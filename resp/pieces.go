@@ -2,16 +2,14 @@ package resp
 
 import "slices"
 
-// A long reply is kept in pieces. One slice would be copied each time that it grows. Go cannot interrupt a copy, so the collector, and with
-// it the whole program, would wait for the end of one.
+// A long reply is stored in pieces. A single slice would be copied each time it grows. Go cannot interrupt a copy, so the garbage collector, and with it the whole program, would have to wait for the copy to finish.
 const (
 	pieceBytes = 512<<10 - pieceSlack
-	pieceSlack = 1 << 10  // room for headers and numbers behind pieceBytes
-	aliasLeast = 32 << 10 // shorter Raw values are copied into a piece
+	pieceSlack = 1 << 10  // extra capacity for headers and numbers after pieceBytes
+	aliasMin   = 32 << 10 // shorter Raw values are copied into a piece
 )
 
-// Pieces is Encode for a reply of any length. It returns at least one piece, and each has about half a megabyte at most. They may alias Raw
-// values, but no other strings of v.
+// Pieces is like Encode, for a reply of any length. It returns at least one piece, and each has at most about half a megabyte. The pieces may alias Raw values, but no other strings of v.
 func (v Value) Pieces(p Protocol) [][]byte {
 	r := Reply{p: p}
 	r.put(v, true)
@@ -44,7 +42,7 @@ func (r *Reply) longBulk(b []byte) {
 func (r *Reply) put(v Value, alias bool) {
 	switch v.kind {
 	case kindArray, kindSet, kindPush, kindMap, kindJoined:
-		r.makeRoom()
+		r.nextPieceIfFull()
 		r.buf = v.appendListHead(r.buf, r.p)
 		for _, item := range v.list() {
 			r.put(item, alias)
@@ -56,16 +54,16 @@ func (r *Reply) put(v Value, alias bool) {
 			r.buf = AppendBulk(r.buf, b)
 		}
 	case kindRaw:
-		if !alias || v.num < aliasLeast {
+		if !alias || v.num < aliasMin {
 			r.write(v.bytes())
 			return
 		}
 		for piece := range slices.Chunk(v.bytes(), pieceBytes+pieceSlack) {
-			r.cut(piece)
+			r.finishPiece(piece)
 		}
-		r.cut(nil)
+		r.finishPiece(nil)
 	default:
-		r.makeRoom()
+		r.nextPieceIfFull()
 		r.buf = v.Append(r.buf, r.p)
 	}
 }
@@ -73,8 +71,8 @@ func (r *Reply) put(v Value, alias bool) {
 func (r *Reply) write(b []byte) { r.fill(len(b), func(dst []byte, at int) { copy(dst, b[at:]) }) }
 
 func (r *Reply) fill(n int, read func(dst []byte, at int)) {
-	r.makeRoom()
-	for at := 0; at < n; r.makeRoom() {
+	r.nextPieceIfFull()
+	for at := 0; at < n; r.nextPieceIfFull() {
 		from, some := len(r.buf), min(n-at, pieceBytes-len(r.buf))
 		r.buf = slices.Grow(r.buf, some)[:from+some]
 		read(r.buf[from:], at)
@@ -82,16 +80,16 @@ func (r *Reply) fill(n int, read func(dst []byte, at int)) {
 	}
 }
 
-// makeRoom begins the next piece if the present one is full.
-func (r *Reply) makeRoom() {
+// nextPieceIfFull starts the next piece if the current one is full.
+func (r *Reply) nextPieceIfFull() {
 	if len(r.buf) >= pieceBytes {
-		r.cut(make([]byte, 0, pieceBytes+pieceSlack))
+		r.finishPiece(make([]byte, 0, pieceBytes+pieceSlack))
 	}
 }
 
-func (r *Reply) cut(next []byte) {
+func (r *Reply) finishPiece(next []byte) {
 	if len(r.buf) > 0 {
-		r.full, r.size = append(r.full, Raw(r.buf)), r.Len()
+		r.full, r.fullBytes = append(r.full, Raw(r.buf)), r.Len()
 	}
 	r.buf = next
 }

@@ -8,7 +8,7 @@ import (
 // Pieces and Reply make the same bytes as Append, in short pieces, wherever a piece ends.
 func TestLongRepliesInPieces(t *testing.T) {
 	text := bytes.Repeat([]byte("0123456"), pieceBytes/2)
-	lengths := []int{0, aliasLeast, len(text)}
+	lengths := []int{0, aliasMin, len(text)}
 	for n := pieceBytes - 40; n < pieceBytes+5; n += 3 {
 		lengths = append(lengths, n)
 	}

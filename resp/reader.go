@@ -10,11 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
-// The parser here is our own, not redcon.ReadNextCommand, which differs from Redis where clients can
-// tell: it scans an incomplete request from its first byte at each call (quadratic on a large one that
-// comes in pieces), allocates for each word of an inline command, knows no limits and no escapes, takes
-// '$' at the start of a line for Tile38's protocol, refuses negative counts and line ends other than
-// CR LF, accepts leading zeros, and panics on a negative bulk length.
+// This package has its own parser, because redcon.ReadNextCommand differs from Redis in ways that clients can observe. It rescans an incomplete request from its first byte on each call (quadratic for a large request that arrives in pieces), allocates for each word of an inline command, has no limits and no escapes, treats '$' at the start of a line as Tile38's protocol, rejects negative counts and line ends other than CR LF, accepts leading zeros, and panics on a negative bulk length.
 
 // Limits of requests from clients that have not authenticated, as in Redis.
 const (
@@ -22,14 +18,13 @@ const (
 	unauthenticatedBulkMax = 16 * 1024
 )
 
-// argsKeptMax bounds the room for arguments that a Reader keeps from one request to the next, so that
-// a connection that once sent a million of them does not hold their memory for ever.
-const argsKeptMax = 1024
+// argsRetainedMax limits the capacity of the argument list that a Reader reuses for the next request, so that a connection that once sent a million arguments does not keep their memory forever.
+const argsRetainedMax = 1024
 
 // bulkMin is the length of the shortest argument on the wire: "$0\r\n\r\n".
 const bulkMin = 6
 
-// lineEnd is the length of the line end of a header or a bulk string. Redis looks for the CR alone and skips two bytes.
+// lineEnd is the length of the line end of a header or a bulk string. Redis only looks for the CR and skips two bytes.
 const lineEnd = 2
 
 // Defaults of Limits, as in Redis, which has no directives for the first two.
@@ -53,7 +48,7 @@ func (l *Limits) inline() int    { return cmp.Or(l.MaxInline, inlineMax) }
 func (l *Limits) multibulk() int { return cmp.Or(l.MaxMultibulk, multibulkMax) }
 func (l *Limits) query() int64   { return cmp.Or(l.Query, queryMax) }
 
-// A ProtocolError ends the connection after it is sent as an error reply.
+// A ProtocolError is sent as an error reply, and then the connection is closed.
 type ProtocolError string
 
 func (e ProtocolError) Error() string { return string(e) }
@@ -70,35 +65,29 @@ const (
 	errLengthNoAuth ProtocolError = "ERR Protocol error: unauthenticated bulk length"
 )
 
-// ErrQuery is a request beyond Limits.Query. As in Redis the connection ends without a reply.
+// ErrQuery reports a request that exceeds Limits.Query. As in Redis, the connection is closed without a reply.
 var ErrQuery = errors.New("resp: request exceeds client-query-buffer-limit")
 
-// Reader takes requests apart. There is one per connection. Between calls it keeps what it learned of
-// an incomplete request, as offsets and not as slices, since the bytes may move when more come:
+// Reader parses requests. There is one per connection. Between calls it remembers its progress in an incomplete request, as offsets rather than slices, since the bytes may move when more arrive:
 //
-//	"*2\r\n$3\r\nGET\r\n$100\r\nab"  gives  pos 22 (behind "$100\r\n"), left 1, bulk 100
+//	"*2\r\n$3\r\nGET\r\n$100\r\nab"  gives  pos 19 (after "$100\r\n"), argsLeft 1, bulkLen 100
 //
-// so each byte is checked once, however many pieces it came in. The arguments are listed when all are there. The zero Reader is ready.
+// So each byte is checked once, however many pieces the request arrives in. The argument list is built when all arguments have arrived. The zero Reader is ready to use.
 type Reader struct {
-	pos     int  // offset behind the last header or argument that was read
-	first   int  // offset of the first argument's header
-	all     int  // arguments of the request
-	left    int  // arguments yet to come; 0 before their count was read
-	bulk    int  // length of the argument being read, if inBulk
-	inBulk  bool // behind an argument's "$n\r\n"
-	scanned int  // bytes behind pos known to hold no line end
-	want    int
-	args    [][]byte
+	pos      int  // offset after the last header or argument that was read
+	first    int  // offset of the first argument's header
+	argCount int  // arguments of the request
+	argsLeft int  // 0 before the count has been read
+	bulkLen  int  // length of the argument being read, if inBulk
+	inBulk   bool // an argument's "$n\r\n" has been read
+	scanned  int  // bytes after pos that are known to contain no line end
+	want     int
+	args     [][]byte
 }
 
-// Next takes the first request off buf. It returns the arguments and n, the bytes they took; with n 0
-// and no error the request is incomplete, and the next call must be given the same bytes and more.
-// An empty line and a count of zero or less are taken with no arguments.
+// Next parses the first request in buf. It returns the arguments and the request's length n. If n is 0 and there is no error, the request is incomplete, and the next call must be given the same bytes and more. An empty line, or a count of zero or less, is consumed and gives no arguments.
 //
-// The arguments alias buf, or memory of their own where an inline command has quotes. The slice that holds
-// them is the Reader's, and good until Next is called again; with more than 1,024 arguments it is the caller's. Calling Next again with the bytes just taken
-// gives the same request. An error is a ProtocolError or ErrQuery, after which the Reader and the
-// connection are of no use.
+// The arguments alias buf, except in an inline command with quotes. The slice that holds them belongs to the Reader and is valid until the next call of Next; with more than 1,024 arguments it belongs to the caller. Calling Next again with the bytes just consumed gives the same request. An error is a ProtocolError or ErrQuery, after which neither the Reader nor the connection can be used.
 func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byte, n int, err error) {
 	if len(buf) == 0 {
 		r.want = 1
@@ -115,53 +104,52 @@ func (r *Reader) Next(buf []byte, lim *Limits, authenticated bool) (args [][]byt
 	return args, n, err
 }
 
-// Want returns the least length of an incomplete request, from its first byte. Calling Next with fewer bytes is of no use. The value is valid after
-// Next has found the request incomplete.
+// Want returns the minimum length of an incomplete request, counted from its first byte. There is no point in calling Next with fewer bytes. The value is valid after Next has found the request incomplete.
 func (r *Reader) Want() int { return r.want }
 
-// Room returns how many bytes the Reader holds for its list of arguments, without the buffer that the arguments alias.
+// Room returns how many bytes the Reader has allocated for its argument list, excluding the buffer that the arguments alias.
 func (r *Reader) Room() int {
 	return cap(r.args) * int(unsafe.Sizeof([]byte{}))
 }
 
-// Reset forgets an incomplete request and the room for arguments.
+// Reset discards an incomplete request and frees the argument list.
 func (r *Reader) Reset() { *r = Reader{} }
 
 func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byte, int, error) {
 	if r.pos == 0 && r.scanned == 0 {
-		if n := r.whole(buf, lim); n > 0 {
+		if n := r.parseSmall(buf, lim); n > 0 {
 			r.pos = n
 			args := r.args
-			return args, r.take(), nil
+			return args, r.finish(), nil
 		}
 		r.args = r.args[:0]
 	}
-	if r.left == 0 {
+	if r.argsLeft == 0 {
 		count, ok, err := r.count(buf, lim, authenticated)
 		if !ok || err != nil {
 			return nil, 0, err
 		}
 		if count <= 0 {
-			return nil, r.take(), nil
+			return nil, r.finish(), nil
 		}
-		r.left, r.all, r.first = count, count, r.pos
+		r.argsLeft, r.argCount, r.first = count, count, r.pos
 	}
-	for r.left > 0 {
+	for r.argsLeft > 0 {
 		if !r.inBulk {
 			if ok, err := r.length(buf, lim, authenticated); !ok || err != nil {
 				return nil, 0, err
 			}
 		}
-		end := r.pos + r.bulk
+		end := r.pos + r.bulkLen
 		if len(buf) < end+lineEnd {
-			r.want = end + lineEnd + (r.left-1)*bulkMin
+			r.want = end + lineEnd + (r.argsLeft-1)*bulkMin
 			return nil, 0, nil
 		}
 		r.pos, r.inBulk = end+lineEnd, false
-		r.left--
-		r.prepare()
+		r.argsLeft--
+		r.touchArgs()
 	}
-	r.args = slices.Grow(r.args[:0], r.all)
+	r.args = slices.Grow(r.args[:0], r.argCount)
 	for at := r.first; at < r.pos; {
 		n := 0
 		for at++; buf[at] != '\r'; at++ {
@@ -172,29 +160,28 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 		at += n + lineEnd
 	}
 	args := r.args
-	return args, r.take(), nil
+	return args, r.finish(), nil
 }
 
-// A long list of arguments is allocated when one of so many has come. Before that, the count alone would take memory.
-const argsShare = 4
+// A long argument list is allocated when 1/preallocateDivisor of the arguments have arrived. Otherwise a client could use up memory just by sending a count.
+const preallocateDivisor = 4
 
-// prepare writes to a long list of arguments while they come. The first write to a page is slow, and an event loop must not do thousands at once.
-func (r *Reader) prepare() {
-	come := r.all - r.left
-	if r.all <= argsKeptMax || come*argsShare < r.all {
+// touchArgs writes to a long argument list while the arguments arrive. The first write to a page is slow, and an event loop must not do thousands of them at once.
+func (r *Reader) touchArgs() {
+	received := r.argCount - r.argsLeft
+	if r.argCount <= argsRetainedMax || received*preallocateDivisor < r.argCount {
 		return
 	}
-	if cap(r.args) < r.all {
-		r.args = make([][]byte, 0, r.all)
+	if cap(r.args) < r.argCount {
+		r.args = make([][]byte, 0, r.argCount)
 	}
-	for range min(2, r.all-len(r.args)) {
+	for range min(2, r.argCount-len(r.args)) {
 		r.args = append(r.args, nil)
 	}
 }
 
-// whole is the fast path for the common case: a small and complete request without oddities. It takes less than half the time of the general path. It
-// returns the length of the request, or 0 if the request needs the general path; args holds rubbish then.
-func (r *Reader) whole(buf []byte, lim *Limits) int {
+// parseSmall is the fast path for the common case: a small, complete and well-formed request. It takes less than half the time of the general path. It returns the length of the request, or 0 if the request needs the general path; the contents of args are undefined in that case.
+func (r *Reader) parseSmall(buf []byte, lim *Limits) int {
 	count, i := shortCount(buf, 1)
 	if count < 1 || count > min(unauthenticatedArgsMax, lim.multibulk()) {
 		return 0
@@ -214,7 +201,7 @@ func (r *Reader) whole(buf []byte, lim *Limits) int {
 	return i
 }
 
-// shortCount reads the digits at i and the line end behind them. It returns -1 if there is anything else, or more than five digits.
+// shortCount parses the digits at i and the line end after them. It returns -1 if there is anything else, or more than five digits.
 func shortCount(buf []byte, i int) (n, next int) {
 	const digitsMax = 5
 	start := i
@@ -255,7 +242,7 @@ func (r *Reader) length(buf []byte, lim *Limits, authenticated bool) (ok bool, e
 	start := r.pos
 	line, ok, err := r.line(buf, lim, errLengthLong)
 	if !ok || err != nil {
-		r.want = max(r.want, start+r.left*bulkMin)
+		r.want = max(r.want, start+r.argsLeft*bulkMin)
 		return false, err
 	}
 	if len(line) == 0 || line[0] != '$' {
@@ -268,13 +255,12 @@ func (r *Reader) length(buf []byte, lim *Limits, authenticated bool) (ok bool, e
 	case n > unauthenticatedBulkMax && !authenticated:
 		return false, errLengthNoAuth
 	}
-	r.bulk, r.inBulk = int(n), true
+	r.bulkLen, r.inBulk = int(n), true
 	return true, nil
 }
 
-// line returns the header line at pos without its line end; ok is false if the line is incomplete. A line beyond the limit gives the error long.
-// Redis looks for the end with strchr, which stops at a NUL. So here, too, a line with a NUL does not end before it exceeds the limit.
-func (r *Reader) line(buf []byte, lim *Limits, long error) (line []byte, ok bool, err error) {
+// line returns the header line at pos without its line end; ok is false if the line is incomplete. It returns errTooLong for a line that exceeds the limit. Redis looks for the end with strchr, which stops at a NUL. So here too, a line with a NUL stays incomplete until it exceeds the limit.
+func (r *Reader) line(buf []byte, lim *Limits, errTooLong error) (line []byte, ok bool, err error) {
 	rest := buf[r.pos:min(len(buf), r.pos+lim.inline()+1)]
 	i := r.scanned
 	for i < len(rest) && rest[i] != '\r' && rest[i] != 0 {
@@ -289,17 +275,17 @@ func (r *Reader) line(buf []byte, lim *Limits, long error) (line []byte, ok bool
 		r.pos, r.scanned = r.want, 0
 		return rest[:i], true, nil
 	case len(rest) > lim.inline():
-		return nil, false, long
+		return nil, false, errTooLong
 	}
 	r.want = len(buf) + 1
 	return nil, false, nil
 }
 
-// take ends a request and tells its length.
-func (r *Reader) take() int {
+// finish resets the Reader for the next request, and returns the length of the current one.
+func (r *Reader) finish() int {
 	n := r.pos
-	r.pos, r.left, r.scanned, r.want = 0, 0, 0, 0
-	if cap(r.args) > argsKeptMax {
+	r.pos, r.argsLeft, r.scanned, r.want = 0, 0, 0, 0
+	if cap(r.args) > argsRetainedMax {
 		r.args = nil
 	}
 	r.args = r.args[:0]
@@ -329,14 +315,14 @@ func (r *Reader) inline(buf []byte, lim *Limits) ([][]byte, int, error) {
 		line = line[:end-1]
 	}
 	if bytes.ContainsAny(line, `"'`) {
-		line = bytes.Clone(line) // splitting writes over the line, and Next may be called again with the same bytes
+		line = bytes.Clone(line) // splitting overwrites the line, and Next may be called again with the same bytes
 	}
 	args, ok := words.Append(r.args, line)
 	if !ok {
 		return nil, 0, errQuotes
 	}
 	r.args = args
-	return args, r.take(), nil
+	return args, r.finish(), nil
 }
 
 // parseCount reads what Redis' string2ll reads: an optional minus, no plus, no leading zeros, no spaces.

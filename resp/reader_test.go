@@ -173,9 +173,8 @@ func slowAll(s string, lim *Limits, authenticated bool) (all string) {
 	}
 }
 
-// piecesAll is slowAll for a Reader, which gets s in pieces. cut returns the length of the next piece. The bytes are at a new place in memory each
-// time.
-func piecesAll(t *testing.T, s string, lim *Limits, authenticated bool, cut func() int) (all string) {
+// piecesAll is slowAll for a Reader, which gets s in pieces. nextLen returns the length of the next piece. The bytes are at a new address each time.
+func piecesAll(t *testing.T, s string, lim *Limits, authenticated bool, nextLen func() int) (all string) {
 	var r Reader
 	var pending []byte
 	for {
@@ -194,25 +193,25 @@ func piecesAll(t *testing.T, s string, lim *Limits, authenticated bool, cut func
 		if s == "" {
 			return all
 		}
-		piece := min(cut(), len(s))
+		piece := min(nextLen(), len(s))
 		pending = append(bytes.Clone(pending), s[:piece]...)
 		s = s[piece:]
 	}
 }
 
-// checkPieces compares the Reader with its rival on s, cut at random.
+// checkPieces compares the Reader with the model on s, split at random positions.
 func checkPieces(t *testing.T, s string, seed uint64) {
 	t.Helper()
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	for _, authenticated := range []bool{true, false} {
-		for _, most := range []int{1, 3, 20, len(s) + 1} {
-			got := piecesAll(t, s, smallLimits(), authenticated, func() int { return 1 + rnd.IntN(most) })
+		for _, limit := range []int{1, 3, 20, len(s) + 1} {
+			got := piecesAll(t, s, smallLimits(), authenticated, func() int { return 1 + rnd.IntN(limit) })
 			want := slowAll(s, smallLimits(), authenticated)
 			if strings.HasSuffix(got, ErrQuery.Error()) { // the Reader reports this error early, and the model only at the end
 				got, want = commandsOf(got), commandsOf(want)
 			}
 			if got != want {
-				t.Fatalf("%q in pieces of up to %d:\n got %s\nwant %s", s, most, got, want)
+				t.Fatalf("%q in pieces of up to %d:\n got %s\nwant %s", s, limit, got, want)
 			}
 		}
 	}
@@ -231,7 +230,7 @@ func FuzzReader(f *testing.F) {
 	f.Fuzz(checkPieces)
 }
 
-// TestPieces runs the fuzz target on requests that are nearly right, which chance alone seldom finds.
+// TestPieces runs the fuzz target on almost valid requests, which random input rarely produces.
 func TestPieces(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	parts := []string{
@@ -294,7 +293,7 @@ func TestManyArgumentsInPieces(t *testing.T) {
 			break
 		}
 	}
-	if cap(r.args) > argsKeptMax {
+	if cap(r.args) > argsRetainedMax {
 		t.Errorf("room for %d arguments is kept", cap(r.args))
 	}
 }
@@ -307,8 +306,8 @@ func TestQueryLimit(t *testing.T) {
 	}{
 		{"*1\r\n$20\r\n01234567890123456789\r\n", ErrQuery}, // 31 bytes
 		{"*1\r\n$19\r\n0123456789012345678\r\n", nil},       // 30
-		{"*1\r\n$21\r\n", ErrQuery},                         // can only become more
-		{"*5\r\n", ErrQuery},                                // five arguments take 30 bytes behind these
+		{"*1\r\n$21\r\n", ErrQuery},                         // can only get longer
+		{"*5\r\n", ErrQuery},                                // five arguments need at least 30 more bytes
 		{"*4\r\n", nil},
 		{strings.Repeat("a", 29), nil},
 		{strings.Repeat("a", 30), ErrQuery},
@@ -348,7 +347,7 @@ func TestReaderDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// BenchmarkReader reads pipelined SETs, ours beside redcon's parser.
+// BenchmarkReader parses pipelined SETs with the Reader and with redcon's parser.
 func BenchmarkReader(b *testing.B) {
 	one := []byte("*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000001\r\n$3\r\nxxx\r\n")
 	buf := slices.Concat(one, one, one, one, one, one, one, one, one, one)

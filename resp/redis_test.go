@@ -20,8 +20,8 @@ func startRedis(t *testing.T, args ...string) string {
 	return redistest.Start(t, append([]string{"--save", ""}, args...)...).Socket
 }
 
-// converse sends bytes on a connection of its own, closes its sending half, and reads all that comes back.
-func converse(t *testing.T, socket, sent string) string {
+// exchange sends bytes on a connection of its own, closes its sending half, and reads all that comes back.
+func exchange(t *testing.T, socket, sent string) string {
 	t.Helper()
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
@@ -112,7 +112,7 @@ func TestRequestsLikeRedis(t *testing.T) {
 
 func compare(t *testing.T, socket, sent string, authenticated bool) {
 	t.Helper()
-	want := converse(t, socket, sent)
+	want := exchange(t, socket, sent)
 	got := echoes(sent, authenticated)
 	if strings.HasPrefix(want, "-ERR unknown command") { // the text of this error is not the Reader's
 		_, want, _ = strings.Cut(want, "\r\n")
@@ -123,7 +123,7 @@ func compare(t *testing.T, socket, sent string, authenticated bool) {
 	}
 }
 
-// TestUnauthenticatedLikeRedis holds the limits before AUTH against a server with a password.
+// TestUnauthenticatedLikeRedis compares the limits before AUTH with those of a server that has a password.
 func TestUnauthenticatedLikeRedis(t *testing.T) {
 	socket := startRedis(t, "--requirepass", "secret")
 	for _, sent := range []string{
@@ -164,7 +164,7 @@ func TestDoublesLikeRedis(t *testing.T) {
 	}
 	for _, p := range []Protocol{RESP2, RESP3} {
 		sent := fmt.Sprintf("hello %d\r\n", p)
-		skip := len(converse(t, socket, sent))
+		skip := len(exchange(t, socket, sent))
 		var want []byte
 		for _, f := range doubles {
 			sent += "zadd z " + strconv.FormatFloat(f, 'g', -1, 64) + " m\r\nzscore z m\r\ndel z\r\n"
@@ -173,7 +173,7 @@ func TestDoublesLikeRedis(t *testing.T) {
 			want = Int(1).Append(want, p)
 		}
 		// The id in HELLO's reply may have grown by a digit: compare from the end.
-		got := converse(t, socket, sent)
+		got := exchange(t, socket, sent)
 		got = got[min(len(got), skip-2):]
 		if !strings.HasSuffix(got, string(want)) {
 			reportDoubles(t, p, doubles, got)

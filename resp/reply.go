@@ -7,8 +7,8 @@ import (
 
 // Limits of a Reply.
 const (
-	replyKeepMax = 1 << 20 // bytes of the largest buffer that is kept for the next reply
-	replyItem    = 24      // estimated bytes of a value, for the first allocation
+	replyRetainedMax = 1 << 20 // bytes of the largest buffer that is kept for the next reply
+	bytesPerValue    = 24      // estimated bytes of a value, for the first allocation
 )
 
 // Reply builds a long reply by encoding it value by value. A tree of Values takes memory of its own first; for LRANGE of 600 items it takes twice the
@@ -23,24 +23,24 @@ type Reply struct {
 	// Most is the largest length of the reply in bytes; 0 means no limit. Bulk panics with ErrTooLong instead of exceeding it.
 	Most int64
 
-	full []Value // pieces in front of buf: see pieces.go
-	size int64   // of these
-	buf  []byte
-	p    Protocol
+	full      []Value // the pieces before buf: see pieces.go
+	fullBytes int64   // their total length
+	buf       []byte
+	p         Protocol
 }
 
-// ErrTooLong: a reply would exceed Reply.Most.
+// ErrTooLong reports that a reply would exceed Reply.Most.
 var ErrTooLong = errors.New("resp: reply is too long")
 
-// Reset begins another reply. It uses the buffer again, so the Value of the last reply is no longer valid.
+// Reset starts another reply. It reuses the buffer, so the Value of the previous reply is no longer valid.
 func (r *Reply) Reset(p Protocol) {
-	r.full, r.size = nil, 0
-	if r.p, r.buf = p, r.buf[:0]; cap(r.buf) > replyKeepMax {
+	r.full, r.fullBytes = nil, 0
+	if r.p, r.buf = p, r.buf[:0]; cap(r.buf) > replyRetainedMax {
 		r.buf = nil
 	}
 }
 
-// Value is the reply, good until Reset.
+// Value returns the reply, which is valid until Reset.
 func (r *Reply) Value() Value {
 	if r.full == nil {
 		return Raw(r.buf)
@@ -70,12 +70,12 @@ func (r *Reply) Map(n int) {
 }
 
 func (r *Reply) head(mark byte, n int) {
-	r.buf = AppendHeader(slices.Grow(r.buf, max(0, min(n*replyItem, pieceBytes-len(r.buf)))), mark, n)
+	r.buf = AppendHeader(slices.Grow(r.buf, max(0, min(n*bytesPerValue, pieceBytes-len(r.buf)))), mark, n)
 }
 
 // Bulk adds a bulk string, which it copies.
 func (r *Reply) Bulk(b []byte) {
-	if r.Most > 0 && r.size+int64(len(r.buf)+len(b)) > r.Most {
+	if r.Most > 0 && r.fullBytes+int64(len(r.buf)+len(b)) > r.Most {
 		panic(ErrTooLong)
 	}
 	if len(r.buf)+len(b) > pieceBytes {
@@ -89,7 +89,7 @@ func (r *Reply) Bulk(b []byte) {
 func (r *Reply) Put(v Value) { r.put(v, false) }
 
 // Len returns how many bytes the reply has so far.
-func (r *Reply) Len() int64 { return r.size + int64(len(r.buf)) }
+func (r *Reply) Len() int64 { return r.fullBytes + int64(len(r.buf)) }
 
 // Double adds a double.
 func (r *Reply) Double(f float64) { r.buf = AppendDouble(r.buf, f, r.p) }

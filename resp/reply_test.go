@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestReplyIsItsValue checks that a Reply encodes the same bytes as a tree of Values.
-func TestReplyIsItsValue(t *testing.T) {
+// TestReplyEncodesLikeValue checks that a Reply encodes the same bytes as a tree of Values.
+func TestReplyEncodesLikeValue(t *testing.T) {
 	bulks := []string{"", "a", "nine char", "ten  chars", strings.Repeat("x", 99), strings.Repeat("y", 100), strings.Repeat("z", 5000)}
 	var tree, pairs []Value
 	for i, s := range bulks {
@@ -45,7 +45,7 @@ func TestReplyIsItsValue(t *testing.T) {
 	}
 }
 
-func TestReplyEndsAtItsLimit(t *testing.T) {
+func TestReplyLimit(t *testing.T) {
 	for n, want := range map[int]any{9: nil, 10: nil, 11: ErrTooLong} {
 		func() {
 			defer func() {

@@ -45,12 +45,9 @@ const (
 	kindJoined
 )
 
-// Value is one reply. It is made by the constructors below and written by Append; the zero Value
-// writes nothing. Byte slices inside are aliased, not copied: a Value is good for as long as
-// what it was made from.
+// Value is one reply. It is created by the constructors below and encoded by Append; the zero Value encodes as nothing. Byte slices are aliased, not copied, so a Value is only valid as long as the data it was created from.
 //
-// Every command returns a Value through half a dozen functions. The compiler keeps a struct of up to four words in registers. A Value with two slices
-// would be written to memory and read again on each return.
+// Every command returns a Value through half a dozen functions. The compiler keeps a struct of up to four words in registers. A Value with two slices would be written to memory and read again on each return.
 type Value struct {
 	kind kind
 	num  int64          // the value of Int, Bool (0 or 1) and Double (its bits); the length of data for all other kinds
@@ -136,7 +133,7 @@ func Verbatim(text string) Value { return ofText(kindVerbatim, text) }
 // Raw is bytes already encoded for the connection they go to.
 func Raw(encoded []byte) Value { return ofBytes(kindRaw, encoded) }
 
-// Joined is parts that are written one behind the other, with nothing around them. Together they must be one reply.
+// Joined concatenates parts without any framing. Together they must form one reply.
 func Joined(parts ...Value) Value { return ofList(kindJoined, parts) }
 
 // IsError reports whether v is an error reply.
@@ -156,7 +153,7 @@ func (v Value) Integer() (int64, bool) {
 // IsNone reports whether v is the absence of a reply.
 func (v Value) IsNone() bool { return v.kind == kindNone }
 
-// Text is the text of a simple, error, bulk or verbatim value, and nothing of others.
+// Text returns the text of a simple, error, bulk or verbatim value, and nil for other kinds.
 func (v Value) Text() []byte {
 	switch v.kind {
 	case kindSimple, kindError, kindBulk, kindVerbatim:
@@ -169,15 +166,15 @@ func (v Value) Text() []byte {
 const headBytes = 16
 
 // Longer reports whether v takes more than about n bytes when it is encoded. It stops counting at n.
-func (v Value) Longer(n int64) bool { return v.room(n) < 0 }
+func (v Value) Longer(n int64) bool { return v.remaining(n) < 0 }
 
-// room returns about how many of n bytes are left after v was encoded, or a negative number if v takes more.
-func (v Value) room(n int64) int64 {
+// remaining returns about how many of n bytes are left after v was encoded, or a negative number if v takes more.
+func (v Value) remaining(n int64) int64 {
 	switch v.kind {
 	case kindArray, kindSet, kindPush, kindMap, kindJoined:
 		n -= headBytes
 		for _, item := range v.list() {
-			if n = item.room(n); n < 0 {
+			if n = item.remaining(n); n < 0 {
 				break
 			}
 		}
@@ -191,7 +188,7 @@ func (v Value) room(n int64) int64 {
 // null3 is the only null of RESP3.
 const null3 = "_\r\n"
 
-// Append writes v behind dst in the protocol's encoding and returns the longer slice.
+// Append appends the encoding of v in protocol p to dst, and returns the extended slice.
 func (v Value) Append(dst []byte, p Protocol) []byte {
 	switch v.kind {
 	case kindNull:

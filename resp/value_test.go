@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// decode reads one value as a client would and gives it back written out; it fails the test on anything
-// that is not RESP of protocol p.
+// decode reads one value as a client would and returns it as text. It fails the test on anything that is not valid in protocol p.
 func decode(t *testing.T, b []byte, p Protocol) (shown string, rest []byte) {
 	t.Helper()
 	end := bytes.Index(b, []byte("\r\n"))
@@ -89,13 +88,13 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// grow makes a value out of bytes, where one byte chooses each node. It also says what decode should show for the value.
-type grow struct {
+// valueGenerator builds a value from bytes, with one byte choosing each node. It also returns what decode should show for the value.
+type valueGenerator struct {
 	src   []byte
 	depth int
 }
 
-func (g *grow) next() int {
+func (g *valueGenerator) next() int {
 	if len(g.src) == 0 {
 		return 0
 	}
@@ -104,14 +103,14 @@ func (g *grow) next() int {
 	return int(c)
 }
 
-func (g *grow) text() []byte {
+func (g *valueGenerator) text() []byte {
 	n := min(g.next()%8, len(g.src))
 	s := g.src[:n]
 	g.src = g.src[n:]
 	return s
 }
 
-func (g *grow) list(kinds int) (values []Value, shown string) {
+func (g *valueGenerator) list(kinds int) (values []Value, shown string) {
 	if g.depth++; g.depth > 5 {
 		return nil, ""
 	}
@@ -124,7 +123,7 @@ func (g *grow) list(kinds int) (values []Value, shown string) {
 }
 
 // value shows a value as RESP3 has it.
-func (g *grow) value() (Value, string) {
+func (g *valueGenerator) value() (Value, string) {
 	switch g.next() % 11 {
 	case 0:
 		return Null(), "_"
@@ -167,7 +166,7 @@ func FuzzAppend(f *testing.F) {
 	f.Add([]byte{6, 3, 7, 1, 2, 3, 'a', '\r', '\n', 1, 5, 8, 2, 4, 12, 0})
 	f.Add([]byte{9, 4, 'E', 'R', '\n', 'x'})
 	f.Fuzz(func(t *testing.T, src []byte) {
-		v, want := (&grow{src: src}).value()
+		v, want := (&valueGenerator{src: src}).value()
 		got, rest := decode(t, v.Append(nil, RESP3), RESP3)
 		if got != want || len(rest) > 0 {
 			t.Errorf("%s and %q left, want %s", got, rest, want)

@@ -27,8 +27,7 @@ func addBit(s *lua.State) {
 	s.Globals().SetText("bit", lib.Value())
 }
 
-// bitsOf returns an argument modulo 2^32, rounded to the nearest integer, and to the even one of two. Adding 1.5·2^52 moves these bits to
-// the end of the floating-point number. For very large arguments the result is as meaningless as in Redis.
+// bitsOf returns an argument modulo 2^32, rounded to the nearest integer with ties to even. Adding 1.5·2^52 moves these bits to the low end of the float. For very large arguments the result is as meaningless as in Redis.
 func bitsOf(c *lua.Call, i int) uint32 {
 	f := c.Number(i)
 	if f != f {

@@ -25,7 +25,7 @@ var jsonDefaults = jsonSettings{
 	sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, precision: 14, keepBuffer: true, decodeInvalidNumbers: true,
 }
 
-// What the encoder does with numbers that JSON does not have.
+// How the encoder handles NaN and infinity, which JSON cannot represent.
 const (
 	invalidRefused = iota
 	invalidWritten
@@ -61,12 +61,12 @@ func newJSON(s *lua.State, settings *jsonSettings) *lua.Table {
 		}},
 		lua.Entry{Name: "encode_keep_buffer", Func: func(c *lua.Call) {
 			countArguments(c, 1)
-			truthSetting(c, 1, &settings.keepBuffer)
+			boolSetting(c, 1, &settings.keepBuffer)
 		}},
 		lua.Entry{Name: "encode_invalid_numbers", Func: settings.setInvalid},
 		lua.Entry{Name: "decode_invalid_numbers", Func: func(c *lua.Call) {
 			countArguments(c, 1)
-			truthSetting(c, 1, &settings.decodeInvalidNumbers)
+			boolSetting(c, 1, &settings.decodeInvalidNumbers)
 		}},
 		lua.Entry{Name: "new", Func: func(c *lua.Call) {
 			fresh := jsonDefaults
@@ -79,18 +79,18 @@ func newJSON(s *lua.State, settings *jsonSettings) *lua.Table {
 	return lib
 }
 
-func countArguments(c *lua.Call, most int) {
-	if c.Len() > most {
-		c.ArgError(most+1, "found too many arguments")
+func countArguments(c *lua.Call, limit int) {
+	if c.Len() > limit {
+		c.ArgError(limit+1, "found too many arguments")
 	}
 }
 
 // integerSetting changes a setting if the argument is given, and returns the setting to the script.
-func integerSetting(c *lua.Call, arg int, setting *int, least, most int) {
+func integerSetting(c *lua.Call, arg int, setting *int, lo, hi int) {
 	if !c.Arg(arg).IsNil() {
 		n := c.Int(arg)
-		if n < least || n > most {
-			c.ArgError(1, fmt.Sprintf("expected integer between %d and %d", least, most))
+		if n < lo || n > hi {
+			c.ArgError(1, fmt.Sprintf("expected integer between %d and %d", lo, hi))
 		}
 		*setting = n
 	}
@@ -109,7 +109,7 @@ func option(c *lua.Call, arg int, words ...string) int {
 	return 0
 }
 
-func truthSetting(c *lua.Call, arg int, setting *bool) {
+func boolSetting(c *lua.Call, arg int, setting *bool) {
 	switch v := c.Arg(arg); v.Kind() {
 	case lua.KindNil:
 	case lua.KindBoolean:
@@ -122,7 +122,7 @@ func truthSetting(c *lua.Call, arg int, setting *bool) {
 
 func (s *jsonSettings) setSparse(c *lua.Call) {
 	countArguments(c, 3)
-	truthSetting(c, 1, &s.sparseConvert)
+	boolSetting(c, 1, &s.sparseConvert)
 	integerSetting(c, 2, &s.sparseRatio, 0, math.MaxInt32)
 	integerSetting(c, 3, &s.sparseSafe, 0, math.MaxInt32)
 }

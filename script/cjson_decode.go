@@ -17,9 +17,9 @@ func (s *jsonSettings) decode(c *lua.Call) {
 		c.Errorf("JSON parser does not support UTF-16 or UTF-32")
 	}
 	c.Charge(len(text) / bytesPerStep)
-	c.Work(len(text) / 2)
-	c.HoldAll()
-	r := jsonReader{Call: c, text: text, settings: s, onStack: 1}
+	c.ChargeStrict(len(text) / 2)
+	c.PinAll()
+	r := jsonReader{Call: c, text: text, settings: s, stackSlots: 1}
 	r.next()
 	v := r.value(0)
 	if r.next(); r.kind != tokenEnd {
@@ -36,7 +36,7 @@ const (
 	tokenValue
 	tokenNumber
 	tokenString
-	tokenWrong // jsonReader.name is the reason
+	tokenError // jsonReader.name is the reason
 )
 
 // tokenNames has the names of tokens for error texts.
@@ -47,15 +47,15 @@ var tokenNames = map[tokenKind]string{
 
 type jsonReader struct {
 	*lua.Call
-	text     string
-	at       int
-	settings *jsonSettings
-	onStack  int // number of values that Redis has on Lua's stack: the text, and for each level a table and the key of an object
+	text       string
+	pos        int
+	settings   *jsonSettings
+	stackSlots int // number of values that Redis has on Lua's stack: the text, and for each level a table and the key of an object
 
-	kind  tokenKind // of the present token
+	kind  tokenKind // of the current token
 	start int       // where the token begins
 	v     lua.Value
-	name  string // for error texts: the name of a token that is a word, or the reason of tokenWrong
+	name  string // for error messages: the name of a keyword token, or the reason for tokenError
 }
 
 func (r *jsonReader) fail(expected string) {
@@ -66,30 +66,30 @@ func (r *jsonReader) fail(expected string) {
 	r.Errorf("Expected %s but found %s at character %d", expected, found, r.start+1)
 }
 
-func (r *jsonReader) wrong(reason string, at int) {
-	r.kind, r.name, r.start = tokenWrong, reason, at
+func (r *jsonReader) setError(reason string, at int) {
+	r.kind, r.name, r.start = tokenError, reason, at
 }
 
 // next reads a token. The text ends at a zero byte.
 func (r *jsonReader) next() {
-	for r.at < len(r.text) && strings.IndexByte(" \t\n\r", r.text[r.at]) >= 0 {
-		r.at++
+	for r.pos < len(r.text) && strings.IndexByte(" \t\n\r", r.text[r.pos]) >= 0 {
+		r.pos++
 	}
-	r.start = r.at
-	if r.at == len(r.text) || r.text[r.at] == 0 {
+	r.start = r.pos
+	if r.pos == len(r.text) || r.text[r.pos] == 0 {
 		r.kind = tokenEnd
 		return
 	}
-	switch c := r.text[r.at]; {
+	switch c := r.text[r.pos]; {
 	case strings.IndexByte("{}[],:", c) >= 0:
 		r.kind = tokenKind(c)
-		r.at++
+		r.pos++
 	case c == '"':
-		r.at++
+		r.pos++
 		r.string()
 	case c == '-' || c-'0' < 10:
 		if !r.settings.decodeInvalidNumbers && r.invalidNumber() {
-			r.wrong("invalid number", r.start)
+			r.setError("invalid number", r.start)
 			return
 		}
 		r.number()
@@ -97,34 +97,34 @@ func (r *jsonReader) next() {
 	case r.settings.decodeInvalidNumbers && r.invalidNumber():
 		r.number()
 	default:
-		r.wrong("invalid token", r.start)
+		r.setError("invalid token", r.start)
 	}
 }
 
 func (r *jsonReader) word(word, name string, v lua.Value) bool {
-	if !strings.HasPrefix(r.text[r.at:], word) {
+	if !strings.HasPrefix(r.text[r.pos:], word) {
 		return false
 	}
-	r.at += len(word)
+	r.pos += len(word)
 	r.kind, r.name, r.v = tokenValue, name, v
 	return true
 }
 
 func (r *jsonReader) number() {
-	f, n := lua.ScanNumber(r.text[r.at:])
+	f, n := lua.ScanNumber(r.text[r.pos:])
 	if n == 0 {
-		r.wrong("invalid number", r.start)
+		r.setError("invalid number", r.start)
 		return
 	}
 	r.Charge(n / 2)
-	r.Work(lua.ScanSteps(r.text[r.at:r.at+n], f))
-	r.at += n
+	r.ChargeStrict(lua.ScanSteps(r.text[r.pos:r.pos+n], f))
+	r.pos += n
 	r.kind, r.v = tokenNumber, lua.Number(f)
 }
 
 // invalidNumber reports whether the next number is valid in C and not in JSON.
 func (r *jsonReader) invalidNumber() bool {
-	s := r.text[r.at:]
+	s := r.text[r.pos:]
 	if s[0] == '+' {
 		return true
 	}
@@ -142,45 +142,45 @@ func (r *jsonReader) invalidNumber() bool {
 
 // string reads a string whose opening quote was read already.
 func (r *jsonReader) string() {
-	begin := r.at
+	begin := r.pos
 	var built []byte // nil until the string has an escape
 	for {
-		if r.at == len(r.text) || r.text[r.at] == 0 {
-			r.wrong("unexpected end of string", r.at)
+		if r.pos == len(r.text) || r.text[r.pos] == 0 {
+			r.setError("unexpected end of string", r.pos)
 			return
 		}
-		c := r.text[r.at]
+		c := r.text[r.pos]
 		switch c {
 		case '"':
-			s := r.text[begin:r.at]
-			r.at++
+			s := r.text[begin:r.pos]
+			r.pos++
 			r.kind = tokenString
 			if built == nil {
-				r.v = r.NewPart(s)
+				r.v = r.NewSubstring(s)
 			} else {
 				r.v = r.NewBytes(append(built, s...))
 			}
 			return
 		case '\\':
-			built = append(built, r.text[begin:r.at]...)
+			built = append(built, r.text[begin:r.pos]...)
 			var reason string
 			if built, reason = r.escape(built); reason != "" {
-				r.wrong(reason, r.at)
+				r.setError(reason, r.pos)
 				return
 			}
-			begin = r.at
+			begin = r.pos
 		default:
-			r.at++
+			r.pos++
 		}
 	}
 }
 
-// escape reads an escape sequence. It moves on only if the sequence is valid.
-func (r *jsonReader) escape(built []byte) (text []byte, wrong string) {
-	if r.at+1 == len(r.text) {
+// escape reads an escape sequence. It advances only if the sequence is valid.
+func (r *jsonReader) escape(built []byte) (text []byte, reason string) {
+	if r.pos+1 == len(r.text) {
 		return built, "invalid escape code"
 	}
-	switch c := r.text[r.at+1]; c {
+	switch c := r.text[r.pos+1]; c {
 	case '"', '\\', '/':
 		built = append(built, c)
 	case 'b':
@@ -198,17 +198,17 @@ func (r *jsonReader) escape(built []byte) (text []byte, wrong string) {
 	default:
 		return built, "invalid escape code"
 	}
-	r.at += 2
+	r.pos += 2
 	return built, ""
 }
 
 // unicode reads \u with four digits, or two such sequences that stand for one character.
-func (r *jsonReader) unicode(built []byte) (text []byte, wrong string) {
+func (r *jsonReader) unicode(built []byte) (text []byte, reason string) {
 	const invalid = "invalid unicode escape code"
-	code, ok := hexadecimal(r.text[r.at+2:])
+	code, ok := hexadecimal(r.text[r.pos+2:])
 	length := 6
 	if ok && code&0xf800 == 0xd800 {
-		rest := r.text[r.at+length:]
+		rest := r.text[r.pos+length:]
 		if code&0x400 != 0 || !strings.HasPrefix(rest, `\u`) {
 			return built, invalid
 		}
@@ -222,7 +222,7 @@ func (r *jsonReader) unicode(built []byte) (text []byte, wrong string) {
 	if !ok {
 		return built, invalid
 	}
-	r.at += length
+	r.pos += length
 	return utf8.AppendRune(built, rune(code)), ""
 }
 
@@ -234,33 +234,33 @@ func hexadecimal(s string) (int, bool) {
 	return int(n), err == nil
 }
 
-// value returns the value that begins with the present token, and reads it to its end.
+// value reads and returns the value that begins with the current token.
 func (r *jsonReader) value(depth int) lua.Value {
 	r.Charge(stepsPerElement)
 	switch r.kind {
 	case tokenValue, tokenNumber, tokenString:
 		return r.v
 	case '{':
-		r.deepen(depth+1, 2)
+		r.enterNested(depth+1, 2)
 		v := r.object(depth + 1)
-		r.onStack -= 2
+		r.stackSlots -= 2
 		return v
 	case '[':
-		r.deepen(depth+1, 1)
+		r.enterNested(depth+1, 1)
 		v := r.array(depth + 1)
-		r.onStack--
+		r.stackSlots--
 		return v
 	}
 	r.fail("value")
 	return lua.Nil
 }
 
-// deepen begins a nested level, which has so many values on Redis' stack.
-func (r *jsonReader) deepen(depth, values int) {
-	if depth > r.settings.decodeDepth || r.onStack+values+1 > onStack {
-		r.Errorf("Found too many nested data structures (%d) at character %d", depth, r.at)
+// enterNested begins a nested level, which uses the given number of values on Redis' stack.
+func (r *jsonReader) enterNested(depth, values int) {
+	if depth > r.settings.decodeDepth || r.stackSlots+values+1 > luaStackMax {
+		r.Errorf("Found too many nested data structures (%d) at character %d", depth, r.pos)
 	}
-	r.onStack += values
+	r.stackSlots += values
 }
 
 func (r *jsonReader) array(depth int) lua.Value {

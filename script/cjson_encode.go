@@ -10,16 +10,16 @@ func (s *jsonSettings) encode(c *lua.Call) {
 	if c.Len() != 1 {
 		c.ArgError(1, "expected 1 argument")
 	}
-	c.Work(workOfTable)
-	w := jsonWriter{Buffer: c.NewBuffer(), settings: s, onStack: 1}
+	c.ChargeStrict(workOfTable)
+	w := jsonWriter{Buffer: c.NewBuffer(), settings: s, stackSlots: 1}
 	w.value(c.Arg(1), 0)
 	c.Return(w.Value())
 }
 
 type jsonWriter struct {
 	lua.Buffer
-	settings *jsonSettings
-	onStack  int // number of values that Redis has on Lua's stack: the argument, and for each level a value and the key of an object
+	settings   *jsonSettings
+	stackSlots int // number of values that Redis has on Lua's stack: the argument, and for each level a value and the key of an object
 }
 
 const numberLenMax = 32 // bytes of a number with 14 digits
@@ -40,10 +40,10 @@ func (w *jsonWriter) value(v lua.Value, depth int) {
 			w.Add("false")
 		}
 	case lua.KindTable:
-		if depth++; depth > w.settings.encodeDepth || w.onStack+3 > onStack {
+		if depth++; depth > w.settings.encodeDepth || w.stackSlots+3 > luaStackMax {
 			w.Errorf("Cannot serialise, excessive nesting (%d)", depth)
 		}
-		w.Work(workOfTable)
+		w.ChargeStrict(workOfTable)
 		if n := w.arrayLen(v.Table()); n > 0 {
 			w.array(v.Table(), n, depth)
 		} else {
@@ -80,8 +80,8 @@ func (w *jsonWriter) number(f float64) {
 	if f != math.Trunc(f) {
 		w.Charge(stepsPerNumber)
 	}
-	w.Work(lua.FormatSteps(f))
-	w.Room(numberLenMax)
+	w.ChargeStrict(lua.FormatSteps(f))
+	w.Reserve(numberLenMax)
 	w.Bytes = lua.FormatFloat(w.Bytes, f, w.settings.precision)
 }
 
@@ -91,7 +91,7 @@ func (w *jsonWriter) text(s string) {
 	done := 0
 	for i := range len(s) {
 		if escaped := jsonEscapes[s[i]]; escaped != "" {
-			w.Work(workOfEscape)
+			w.ChargeStrict(workOfEscape)
 			w.Add(s[done:i])
 			w.Add(escaped)
 			done = i + 1
@@ -164,7 +164,7 @@ func (w *jsonWriter) arrayLen(t *lua.Table) int {
 }
 
 func (w *jsonWriter) array(t *lua.Table, n, depth int) {
-	w.onStack++
+	w.stackSlots++
 	w.AddByte('[')
 	for i := 1; i <= n; i++ {
 		if i > 1 {
@@ -173,11 +173,11 @@ func (w *jsonWriter) array(t *lua.Table, n, depth int) {
 		w.value(t.GetInt(i), depth)
 	}
 	w.AddByte(']')
-	w.onStack--
+	w.stackSlots--
 }
 
 func (w *jsonWriter) object(t *lua.Table, depth int) {
-	w.onStack += 2
+	w.stackSlots += 2
 	w.AddByte('{')
 	first := true
 	for key, v, _ := t.Next(lua.Nil); !key.IsNil(); key, v, _ = t.Next(key) {
@@ -201,5 +201,5 @@ func (w *jsonWriter) object(t *lua.Table, depth int) {
 		w.value(v, depth)
 	}
 	w.AddByte('}')
-	w.onStack -= 2
+	w.stackSlots -= 2
 }

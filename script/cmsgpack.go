@@ -39,9 +39,9 @@ func msgpackPack(c *lua.Call) {
 
 type packer struct{ lua.Buffer }
 
-// head appends a first byte, and a number in the size that belongs to that byte.
+// head appends a type byte, followed by n as a big-endian number of size bytes.
 func (p *packer) head(first byte, size int, n uint64) {
-	p.Room(9)
+	p.Reserve(9)
 	p.Bytes = append(p.Bytes, first)
 	switch size {
 	case 1:
@@ -115,7 +115,7 @@ func (p *packer) number(f float64) {
 	}
 }
 
-// nanBits are the bits of the only NaN that Redis' machines give, which is 0/0.
+// nanBits are the bits of the only NaN that Redis produces, the result of 0/0.
 const nanBits = 0xfff8 << 48
 
 func (p *packer) text(s string) {
@@ -158,7 +158,7 @@ func (p *packer) table(t *lua.Table, depth int) {
 	}
 }
 
-// length appends the length of a table. Up to 15 it is part of the first byte. Otherwise it follows one of two other first bytes.
+// length appends the length of a table. A length up to 15 is part of the type byte; a larger one follows one of two other type bytes.
 func (p *packer) length(short, long byte, n int) {
 	switch {
 	case n < 16:

@@ -7,8 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// unpackMsgpack returns the values from an offset on, at most limit of them. If there is a limit or an offset, the first result is the
-// offset behind the last value, or -1 at the end of the text.
+// unpackMsgpack returns at most limit values, starting at offset. If there is a limit or an offset, the first result is the offset after the last value, or -1 at the end of the text.
 func unpackMsgpack(c *lua.Call, limit, offset int) {
 	text := c.Text(1)
 	if offset < 0 || limit < 0 {
@@ -21,19 +20,19 @@ func unpackMsgpack(c *lua.Call, limit, offset int) {
 	if all {
 		limit = math.MaxInt
 	}
-	c.HoldAll()
-	u := unpacker{Call: c, text: text, at: offset}
+	c.PinAll()
+	u := unpacker{Call: c, text: text, pos: offset}
 	var values []lua.Value
-	for u.at < len(text) && len(values) < limit {
-		if len(values)+2 > onStack {
+	for u.pos < len(text) && len(values) < limit {
+		if len(values)+2 > luaStackMax {
 			c.Errorf("stack overflow (%s)", tooManyValues)
 		}
-		u.others = len(values)
+		u.unpacked = len(values)
 		values = append(values, u.value(0))
 	}
-	c.Take(len(values) * bytesOfResult)
+	c.GrowStrict(len(values) * bytesOfResult)
 	if !all {
-		next := u.at
+		next := u.pos
 		if next == len(text) {
 			next = -1
 		}
@@ -48,30 +47,30 @@ const tooManyValues = "too many return values at once; use unpack_one or unpack_
 
 type unpacker struct {
 	*lua.Call
-	text   string
-	at     int
-	others int // number of values unpacked before this one: they are on Redis' stack too, and reduce the possible depth
+	text     string
+	pos      int
+	unpacked int // number of values unpacked before this one: they are on Redis' stack too, and reduce the possible depth
 }
 
 // take returns the next bytes.
 func (u *unpacker) take(n int) string {
-	if n > len(u.text)-u.at {
+	if n > len(u.text)-u.pos {
 		u.Errorf("Missing bytes in input.")
 	}
-	u.at += n
-	return u.text[u.at-n : u.at]
+	u.pos += n
+	return u.text[u.pos-n : u.pos]
 }
 
-// number reads a number of so many bytes.
+// number reads a big-endian number of size bytes.
 func (u *unpacker) number(size int) uint64 {
-	var room [8]byte
-	copy(room[8-size:], u.take(size))
-	return binary.BigEndian.Uint64(room[:])
+	var buf [8]byte
+	copy(buf[8-size:], u.take(size))
+	return binary.BigEndian.Uint64(buf[:])
 }
 
 func (u *unpacker) value(depth int) lua.Value {
 	u.Charge(stepsPerElement)
-	u.Work(workOfField)
+	u.ChargeStrict(workOfField)
 	switch first := u.take(1)[0]; {
 	case first < 0x80:
 		return lua.Int(int(first))
@@ -82,7 +81,7 @@ func (u *unpacker) value(depth int) lua.Value {
 	case first < 0xa0:
 		return u.array(int(first&15), depth+1)
 	case first < 0xc0:
-		return u.NewPart(u.take(int(first & 31)))
+		return u.NewSubstring(u.take(int(first & 31)))
 	default:
 		return u.long(first, depth)
 	}
@@ -106,7 +105,7 @@ func (u *unpacker) long(first byte, depth int) lua.Value {
 		unused := 64 - 8*size
 		return lua.Int(int(int64(u.number(size)<<unused) >> unused))
 	case 0xd9, 0xda, 0xdb:
-		return u.NewPart(u.take(int(u.number(1 << (first - 0xd9)))))
+		return u.NewSubstring(u.take(int(u.number(1 << (first - 0xd9)))))
 	case 0xdc, 0xdd:
 		return u.array(int(u.number(2<<(first-0xdc))), depth+1)
 	case 0xde, 0xdf:
@@ -116,11 +115,11 @@ func (u *unpacker) long(first byte, depth int) lua.Value {
 	return lua.Nil
 }
 
-// deep reports whether Redis' stack would overflow at a depth. Each level has two values there.
-func (u *unpacker) deep(depth int) bool { return 1+u.others+2*depth > onStack }
+// tooDeep reports whether Redis' stack would overflow at a depth. Each level has two values there.
+func (u *unpacker) tooDeep(depth int) bool { return 1+u.unpacked+2*depth > luaStackMax }
 
 func (u *unpacker) array(n, depth int) lua.Value {
-	if u.deep(depth) {
+	if u.tooDeep(depth) {
 		u.Errorf("stack overflow (in function mp_decode_to_lua_array)")
 	}
 	t := u.NewTable(0, 0)
@@ -131,7 +130,7 @@ func (u *unpacker) array(n, depth int) lua.Value {
 }
 
 func (u *unpacker) pairs(n, depth int) lua.Value {
-	if u.deep(depth) {
+	if u.tooDeep(depth) {
 		u.Errorf("stack overflow (%s)", tooManyValues)
 	}
 	t := u.NewTable(0, 0)

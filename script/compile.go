@@ -16,7 +16,7 @@ const (
 	AllowStale
 	NoCluster
 	AllowCrossSlotKeys
-	// Shebang means that there is such a line. Without it, the commands of a script decide what it may do.
+	// Shebang means that the script has such a line. Without it, the script's commands determine what it may do.
 	Shebang
 )
 

@@ -9,20 +9,20 @@ import (
 )
 
 const (
-	stepsReplied = 4  // for each value of a script's reply
-	bytesReplied = 48 // for each value in a list of a reply, and its encoding
-	workReplied  = 30
-	replyDepth   = 7995 // levels of a script's reply, as in Redis
+	stepsPerReplyValue = 4  // for each value of a script's reply
+	bytesPerReplyValue = 48 // for each value in a list of a reply, and its encoding
+	workPerReplyValue  = 30
+	replyDepthMax      = 7995 // levels of a script's reply, as in Redis
 )
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// answer converts a script's results into its reply. A value counts each time that it occurs there, since the encoding repeats it.
-func (e *Engine) answer(c *lua.Call, results []lua.Value) resp.Value {
+// resultToReply converts a script's results into its reply. A value is charged for each occurrence, because the encoding repeats it.
+func (e *Engine) resultToReply(c *lua.Call, results []lua.Value) resp.Value {
 	if len(results) == 0 {
 		return resp.Null()
 	}
-	c.HoldAll()
+	c.PinAll()
 	return e.toReply(c, results[0], 0)
 }
 
@@ -37,16 +37,16 @@ func replyText(c *lua.Call, s string) string {
 
 // replyLine is replyText for a status or an error.
 func replyLine(c *lua.Call, s string) string {
-	c.Work(workOfLine + len(s)/bytesPerStep)
+	c.ChargeStrict(workOfLine + len(s)/bytesPerStep)
 	return oneLine(replyText(c, s))
 }
 
 // toReply converts what a script returned into a reply.
 func (e *Engine) toReply(c *lua.Call, v lua.Value, depth int) resp.Value {
-	c.Charge(stepsReplied)
+	c.Charge(stepsPerReplyValue)
 	if depth > 0 && c.Strict() {
-		c.Charge(workReplied)
-		c.Grow(bytesReplied)
+		c.Charge(workPerReplyValue)
+		c.Grow(bytesPerReplyValue)
 	}
 	switch v.Kind() {
 	case lua.KindBoolean:
@@ -63,7 +63,7 @@ func (e *Engine) toReply(c *lua.Call, v lua.Value, depth int) resp.Value {
 		s, _ := v.Text()
 		return resp.BulkString(replyText(c, s))
 	case lua.KindTable:
-		if depth == replyDepth {
+		if depth == replyDepthMax {
 			return resp.Error("ERR reached lua stack limit")
 		}
 		return e.tableToReply(c, v.Table(), depth+1)
@@ -71,7 +71,7 @@ func (e *Engine) toReply(c *lua.Call, v lua.Value, depth int) resp.Value {
 	return resp.Null()
 }
 
-// toInt converts a number as C does on the machines that Redis runs on.
+// toInt converts a number like a C cast on x86-64.
 func toInt(f float64) int64 {
 	if f >= -1<<63 && f < 1<<63 {
 		return int64(f)
@@ -81,7 +81,7 @@ func toInt(f float64) int64 {
 
 // tableToReply converts a table. A table that stands for a reply has one field with a special name, such as err or ok.
 func (e *Engine) tableToReply(c *lua.Call, t *lua.Table, depth int) resp.Value {
-	c.Work(workOfTable)
+	c.ChargeStrict(workOfTable)
 	if s, ok := t.GetText("err").Text(); ok {
 		return resp.Error(replyLine(c, s))
 	}
@@ -126,17 +126,17 @@ func (e *Engine) pairsToReply(c *lua.Call, t *lua.Table, depth int, values bool)
 	return list
 }
 
-// costOfReplyMax is more than a value takes for each byte of its encoded reply, in steps and in memory.
+// costOfReplyMax is an upper bound for the steps and the memory that a value costs per byte of its encoded reply.
 const costOfReplyMax = 64
 
 // fromReply converts the reply to the last command into a value for the script.
 func (e *Engine) fromReply(c *lua.Call) lua.Value {
-	if e.listed < len(e.lists) && e.readTexts() {
-		e.listed++
-		return e.lists[e.listed-1].FillGaps(c.State, e.texts)
+	if e.listsUsed < len(e.lists) && e.readTexts() {
+		e.listsUsed++
+		return e.lists[e.listsUsed-1].FillWithNulls(c.State, e.texts)
 	}
 	cost := len(e.reply) * costOfReplyMax
-	v, _ := replied{c, e.proto == resp.RESP2 && c.Ample(cost, cost)}.value(e.reply)
+	v, _ := replyDecoder{c, e.proto == resp.RESP2 && c.HasHeadroom(cost, cost)}.value(e.reply)
 	return v
 }
 
@@ -151,7 +151,7 @@ func (e *Engine) readTexts() bool {
 	line, rest := head(e.reply)
 	e.texts = e.texts[:0]
 	for range length(line) {
-		if rest[0] != '$' || len(e.texts) == lua.TextsMax {
+		if rest[0] != '$' || len(e.texts) == lua.StringListMax {
 			return false
 		}
 		line, rest = head(rest)
@@ -173,28 +173,28 @@ func head(b []byte) (line, rest []byte) {
 	return b[1:end], b[end+2:]
 }
 
-// replied converts encoded replies into values.
-type replied struct {
+// replyDecoder converts encoded replies into values.
+type replyDecoder struct {
 	*lua.Call
-	sized bool // lists may get their final size at once: they have no nil, and no limit is near
+	presize bool // lists may be allocated at their final size: they contain no nil, and no limit is near
 }
 
-// A long list is encoded, read again, and passed by the collector while it grows.
+// A long list is encoded, parsed again, and scanned by the garbage collector while it grows.
 const (
-	elementsFree  = 16
+	freeElements  = 16
 	workOfElement = 80
 )
 
-// many charges for a list of n elements.
-func (c replied) many(n int) {
-	if n <= elementsFree {
+// chargeList charges for a list of n elements.
+func (c replyDecoder) chargeList(n int) {
+	if n <= freeElements {
 		return
 	}
-	c.Work((n - elementsFree) * workOfElement)
+	c.ChargeStrict((n - freeElements) * workOfElement)
 }
 
 // value returns the first value in b, and what follows it.
-func (c replied) value(b []byte) (lua.Value, []byte) {
+func (c replyDecoder) value(b []byte) (lua.Value, []byte) {
 	line, rest := head(b)
 	switch b[0] {
 	case ':':
@@ -224,7 +224,7 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 		return lua.Bool(line[0] == 't'), rest
 	case ',':
 		f, _ := strconv.ParseFloat(string(line), 64)
-		c.Work(lua.ScanSteps(string(line), f))
+		c.ChargeStrict(lua.ScanSteps(string(line), f))
 		return field(c.Call, "double", lua.Number(f)), rest
 	case '(':
 		return field(c.Call, "big_number", c.NewCopy(line)), rest
@@ -233,9 +233,9 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 		if n < 0 {
 			return lua.False, rest
 		}
-		c.many(n)
+		c.chargeList(n)
 		var t *lua.Table
-		if c.sized {
+		if c.presize {
 			t = c.NewList(n)
 		} else {
 			t = c.NewTable(0, 0)
@@ -252,8 +252,8 @@ func (c replied) value(b []byte) (lua.Value, []byte) {
 	panic("script: a reply that begins with " + string(b[:1]))
 }
 
-func (c replied) pairs(kind byte, n int, rest []byte) (lua.Value, []byte) {
-	c.many(n)
+func (c replyDecoder) pairs(kind byte, n int, rest []byte) (lua.Value, []byte) {
+	c.chargeList(n)
 	t, name := c.NewTable(0, 0), "map"
 	if kind == '~' {
 		name = "set"

@@ -41,8 +41,7 @@ func costLines(t *testing.T) []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// TestCosts: the costs decide where a script in the log ends, so a difference is a change of semantics. They depend neither on what an
-// engine ran before, nor on whether the node writes the script's log.
+// TestCosts: the costs decide where a script in the log is aborted, so any difference is a change of semantics. They depend neither on what an engine ran before, nor on whether the node writes the script's log messages.
 func TestCosts(t *testing.T) {
 	lines, used := costLines(t), [2]*Engine{NewEngine(), NewEngine()}
 	now := lines[0] + "\n"
@@ -86,16 +85,16 @@ func TestTimeOfSteps(t *testing.T) {
 		if line[0] != '>' {
 			continue
 		}
-		s, began := probe(t, line, 1<<16, steps), processorTime(t)
+		s, began := probe(t, line, 1<<16, steps), cpuTime(t)
 		_, err := NewEngine().Run(Run{Script: s, Commands: echo{}, Limits: Limits{Steps: steps, Bytes: 128 << 20, Strict: true}})
-		step := (processorTime(t) - began) / steps
+		step := (cpuTime(t) - began) / steps
 		if t.Logf("%v %s", step, line); step > *stepMax {
 			t.Errorf("a step takes more than %v; the script ended with: %v", *stepMax, err)
 		}
 	}
 }
 
-func processorTime(t *testing.T) time.Duration {
+func cpuTime(t *testing.T) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		t.Fatal(err)

@@ -23,54 +23,54 @@ type Commands interface {
 
 // Engine runs scripts, one at a time.
 type Engine struct {
-	functions bool       // it runs functions, and no scripts
-	strict    bool       // the rules that state was made for
-	redis74   bool       // the version that state was made for
-	state     *lua.State // nil until a run needs it
-	main      lua.Value  // runs a script within the limits of the run
-	env       environment
-	last      *Script   // the script that ran last,
-	body      lua.Value // and its function
-	code      int64     // bytes of the compiled script or library that ran last
-	registry  registry  // of an engine for functions
-	commands  Commands
-	proto     resp.Protocol // protocol of the replies that the script sees
-	killed    bool
+	functions  bool       // it runs functions instead of scripts
+	strict     bool       // the accounting rules that state was created for
+	redis74    bool       // the version that state was created for
+	state      *lua.State // nil until a run needs it
+	main       lua.Value  // runs a script within the limits of the run
+	env        environment
+	lastScript *Script   // the script that ran last,
+	body       lua.Value // and its function
+	codeBytes  int64     // bytes of the compiled script or library that ran last
+	registry   registry  // of an engine for functions
+	commands   Commands
+	proto      resp.Protocol // protocol of the replies that the script sees
+	killed     bool
 
 	run    Run
 	result resp.Value
 	steps  int64 // of the last run
 
-	argv  [][]byte
-	text  []byte
-	paid  bool // text needs no further charge
-	reply []byte
+	argv        [][]byte
+	text        []byte
+	argsCharged bool // the arguments in text need no further charge
+	reply       []byte
 
-	lists  [4]lua.Texts // for replies that are short lists: most scripts read no more
-	listed int          // of them, in this run
-	texts  [][]byte     // of the last one
+	lists     [4]lua.StringList // for replies that are short lists: most scripts read no more
+	listsUsed int               // in this run
+	texts     [][]byte          // the elements of the last such reply
 }
 
-// Run has what a script needs to run.
+// Run holds what a script needs to run.
 type Run struct {
 	Script     *Script
-	Library    *Library // in place of Script: a function is run
+	Library    *Library // set instead of Script to run a function
 	Function   string
 	Keys, Args [][]byte
 	Commands   Commands
 	Limits     lua.Limits
 	Seed       uint32                       // seed of math.random
-	Pause      func() bool                  // called every millisecond or so, between commands; returns false to end the script; may be nil
+	Pause      func() bool                  // called about every millisecond, between commands; returns false to abort the script; may be nil
 	Log        func(level int, text string) // for redis.log; nil discards the text
 }
 
-// ErrKilled means that Run.Pause has ended a script. A passed limit is reported as *lua.LimitError.
+// ErrKilled means that Run.Pause aborted a script. An exceeded limit is reported as *lua.LimitError.
 var ErrKilled = errors.New("script: killed")
 
 // NewEngine returns an engine for scripts, with all libraries that they expect.
 func NewEngine() *Engine { return &Engine{} }
 
-// prepare makes a state for the rules and the version in l, unless the engine has one.
+// prepare creates a state for the accounting rules and the version in l, unless the engine has one.
 func (e *Engine) prepare(l Limits) {
 	if e.state != nil && e.strict == l.Strict && e.redis74 == l.Redis74 {
 		return
@@ -89,18 +89,17 @@ func (e *Engine) prepare(l Limits) {
 	}
 }
 
-// Run runs a script. The reply is what the script returned, or an error that it raised. Run returns an error if the script was ended before
-// it was done. Then the caller has to undo its changes.
+// Run runs a script. The reply is what the script returned, or an error that it raised. Run returns an error if the script was aborted; the caller must then roll back its changes.
 func (e *Engine) Run(r Run) (resp.Value, error) {
 	e.prepare(r.Limits)
-	e.run, e.commands, e.proto, e.killed, e.listed = r, r.Commands, resp.RESP2, false, 0
-	defer e.forget()
+	e.run, e.commands, e.proto, e.killed, e.listsUsed = r, r.Commands, resp.RESP2, false, 0
+	defer e.reset()
 	e.state.Seed(r.Seed)
 	if e.state.OnPause(nil); r.Pause != nil {
 		e.state.OnPause(e.pause)
 	}
 	if _, err := e.state.Run(e.main, r.Limits); err != nil {
-		return e.ended(err)
+		return e.handleError(err)
 	}
 	return e.result, nil
 }
@@ -108,8 +107,8 @@ func (e *Engine) Run(r Run) (resp.Value, error) {
 // Steps returns how many steps the last run took, however it ended.
 func (e *Engine) Steps() int64 { return e.steps }
 
-// ended returns the results of a run that ended with an error.
-func (e *Engine) ended(err error) (resp.Value, error) {
+// handleError returns the results of a run that failed.
+func (e *Engine) handleError(err error) (resp.Value, error) {
 	var raised *lua.Error
 	switch {
 	case errors.As(err, &raised):
@@ -134,42 +133,41 @@ func (r *Run) name() string {
 }
 
 const (
-	buffersKeepMax = 64 << 10 // bytes of each buffer that an idle engine keeps
-	stateKeepMax   = 4 << 20  // after a run with more bytes of values and code the state is dropped, since it still refers to some
+	idleBufferMax  = 64 << 10 // bytes of each buffer that an idle engine keeps
+	reusedStateMax = 4 << 20  // after a run with more bytes of values and code, the state is dropped, because it still refers to some of them
 )
 
-// forget drops everything that belongs to the caller of Run.
-func (e *Engine) forget() {
-	steps, made := e.state.Used()
-	if e.steps = steps; made+e.code > stateKeepMax {
+// reset drops everything that belongs to the caller of Run.
+func (e *Engine) reset() {
+	steps, allocated := e.state.Used()
+	if e.steps = steps; allocated+e.codeBytes > reusedStateMax {
 		*e = Engine{functions: e.functions, steps: steps}
 		return
 	}
 	e.run, e.commands, e.result, e.registry.list = Run{}, nil, resp.None, nil
 	clear(e.argv)
 	clear(e.texts)
-	if cap(e.text) > buffersKeepMax {
+	if cap(e.text) > idleBufferMax {
 		e.text = nil
 	}
-	if cap(e.reply) > buffersKeepMax {
+	if cap(e.reply) > idleBufferMax {
 		e.reply = nil
 	}
 }
 
-// enter is the function that calls the script. It sets KEYS and ARGV before, and converts the reply afterwards, which counts for the limits
-// too.
+// enter calls the script. It sets KEYS and ARGV first, and converts the reply afterwards, which also counts toward the limits.
 func (e *Engine) enter(c *lua.Call) {
 	e.env.set(e.state, e.run.Keys, e.run.Args)
-	if e.run.Script != e.last {
-		e.last, e.body, e.code = e.run.Script, e.state.Load(e.run.Script.chunk), e.run.Script.Cost.Bytes
+	if e.run.Script != e.lastScript {
+		e.lastScript, e.body, e.codeBytes = e.run.Script, e.state.Load(e.run.Script.chunk), e.run.Script.Cost.Bytes
 	}
-	e.result = e.answer(c, c.Invoke(e.body))
+	e.result = e.resultToReply(c, c.Invoke(e.body))
 }
 
 // environment has the global variables of one run.
 type environment struct {
-	keys, argv *lua.Value // the places of KEYS and ARGV among the globals
-	lists      [2]lua.Texts
+	keys, argv *lua.Value // the slots of KEYS and ARGV in the table of globals
+	lists      [2]lua.StringList
 }
 
 func (v *environment) prepare(s *lua.State, functions bool) {
@@ -177,13 +175,13 @@ func (v *environment) prepare(s *lua.State, functions bool) {
 	if !functions {
 		globals.SetText("KEYS", lua.False)
 		globals.SetText("ARGV", lua.False)
-		v.keys, v.argv = globals.Place(lua.String("KEYS")), globals.Place(lua.String("ARGV"))
+		v.keys, v.argv = globals.Slot(lua.String("KEYS")), globals.Slot(lua.String("ARGV"))
 	}
-	guard(s, globals)
+	rejectUnknownNames(s, globals)
 }
 
-// guard makes it an error to read a name that the table does not have.
-func guard(s *lua.State, t *lua.Table) {
+// rejectUnknownNames makes it an error to read a name that the table does not have.
+func rejectUnknownNames(s *lua.State, t *lua.Table) {
 	meta := s.NewTable(0, 0)
 	s.Register(meta, lua.Entry{Name: "__index", Func: func(c *lua.Call) {
 		name, _ := lua.ToText(c.Arg(2))
@@ -193,7 +191,7 @@ func guard(s *lua.State, t *lua.Table) {
 }
 
 func (v *environment) set(s *lua.State, keys, args [][]byte) {
-	*v.keys, *v.argv = lua.Nil, lua.Nil // a count of memory must not find those of the last run, which differs between nodes
+	*v.keys, *v.argv = lua.Nil, lua.Nil // a memory count must not find those of the last run, which differs between nodes
 	*v.keys = v.lists[0].Fill(s, keys)
 	*v.argv = v.lists[1].Fill(s, args)
 }
@@ -203,7 +201,7 @@ func uncaught(e *lua.Error, name string) resp.Value {
 	return resp.Error(oneLine(textOf(e)) + oneLine(" script: "+name+", on "+e.Source+":"+itoa(e.Line)+"."))
 }
 
-// oneLine returns a text as a status or an error may have it. The text ends at a zero byte, as in Redis.
+// oneLine makes a text valid for a status or an error reply. The text ends at a zero byte, as in Redis.
 func oneLine(s string) string {
 	s, _, _ = strings.Cut(s, "\x00")
 	if !strings.ContainsAny(s, "\r\n") {

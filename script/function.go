@@ -7,9 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// A library of functions is code that registers its functions when it runs. It runs again before each call of one of them. So what a
-// function leaves in the variables of its library is lost afterwards. That is necessary, since a replica built from a snapshot would not
-// have it.
+// A function library is code that registers its functions when it runs. It runs again before each call of one of them, so anything that a function stores in its library's variables is lost afterwards. That is necessary, because a replica restored from a snapshot would not have those values.
 
 // Library is a compiled library.
 type Library struct {
@@ -116,7 +114,7 @@ func NewFunctionEngine() *Engine { return &Engine{functions: true} }
 func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, bytes int64, err error) {
 	e.prepare(limits)
 	e.proto, e.killed = resp.RESP2, false
-	defer e.forget()
+	defer e.reset()
 	e.state.OnPause(nil)
 	_, err = e.state.Run(e.state.NewFunction(func(c *lua.Call) { e.register(c, l) }), limits)
 	if raised, ok := err.(*lua.Error); ok {
@@ -129,7 +127,7 @@ func (e *Engine) Functions(l *Library, limits lua.Limits) (list []Function, byte
 		return nil, 0, Error("ERR No functions registered")
 	}
 	for i := range list {
-		list[i].callback = lua.Nil // it would keep the values of this run
+		list[i].callback = lua.Nil // it would keep the values of this run alive
 		bytes += int64(list[i].size())
 	}
 	return list, bytes, nil
@@ -146,7 +144,7 @@ func (e *Engine) addRegistry() {
 	e.registry.globals = s.NewTable(0, 0)
 	e.publish(e.registry.globals, redis)
 	for _, t := range []*lua.Table{redis, e.registry.globals} {
-		guard(s, t)
+		rejectUnknownNames(s, t)
 		s.FreezeAll(t)
 	}
 }
@@ -154,7 +152,7 @@ func (e *Engine) addRegistry() {
 // register runs the library's code.
 func (e *Engine) register(c *lua.Call, l *Library) {
 	r, all := &e.registry, e.state.Globals()
-	r.list, r.loading, e.code = nil, true, l.Cost.Bytes
+	r.list, r.loading, e.codeBytes = nil, true, l.Cost.Bytes
 	e.state.SetGlobals(r.globals)
 	defer func() {
 		e.state.SetGlobals(all)
@@ -171,7 +169,7 @@ func (e *Engine) function(c *lua.Call) {
 		raise(c, "ERR Function not found")
 	}
 	results := c.Invoke(f.callback, e.env.lists[0].Fill(e.state, e.run.Keys), e.env.lists[1].Fill(e.state, e.run.Args))
-	e.result = e.answer(c, results)
+	e.result = e.resultToReply(c, results)
 }
 
 // registerFunction is redis.register_function. Its arguments are a name and a callback, or a table of named arguments.
@@ -195,7 +193,7 @@ func (e *Engine) registerFunction(c *lua.Call) {
 	default:
 		raise(c, "ERR wrong number of arguments to redis.register_function")
 	}
-	c.Work(len(f.Name) + len(f.Name)/bytesOfCommandsStep*len(e.registry.list))
+	c.ChargeStrict(len(f.Name) + len(f.Name)/bytesOfCommandsStep*len(e.registry.list))
 	switch {
 	case !isName(f.Name):
 		raise(c, "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
@@ -205,7 +203,7 @@ func (e *Engine) registerFunction(c *lua.Call) {
 		raise(c, "ERR too many functions in the library")
 	}
 	c.Charge(len(e.registry.list))
-	c.Keep(f.callback, f.size())
+	c.Retain(f.callback, f.size())
 	e.registry.list = append(e.registry.list, f)
 }
 
@@ -256,7 +254,7 @@ func flagsOf(c *lua.Call, v lua.Value) (flags Flags) {
 		raise(c, "ERR flags argument to redis.register_function must be a table representing function flags")
 	}
 	for i := 1; !t.GetInt(i).IsNil(); i++ {
-		c.Work(stepsPerElement)
+		c.ChargeStrict(stepsPerElement)
 		name, _ := t.GetInt(i).Text()
 		if flagOf(name) == 0 {
 			raise(c, "ERR unknown flag given")

@@ -94,7 +94,7 @@ func FuzzMsgpackUnpack(f *testing.F) {
 	})
 }
 
-// FuzzStructUnpack: the returned position is within the data, or right behind it.
+// FuzzStructUnpack: the returned position is within the data, or right after it.
 func FuzzStructUnpack(f *testing.F) {
 	for _, format := range []string{">HBsI3", "Bc0", "!4 b i <d", "i32", "c5x!8l", "bc0c0", "!i3", "s"} {
 		f.Add(format, "\x01\x02\x03\x00abcdefghijklmnopqrstuvwxyz0123456789", 1)

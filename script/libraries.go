@@ -14,7 +14,7 @@ func AddLibraries(s *lua.State) {
 // Costs of library functions, in steps.
 const (
 	bytesPerStep    = 4
-	stepsPerElement = 15 // for each element of a table, with its place there
+	stepsPerElement = 15 // for each element of a table, including its slot
 	stepsPerNumber  = 15 // for writing a number with a fraction
 	stepsPerField   = 6  // for each field in a format of struct
 	stepsPerBits    = 4  // for each operation of bit
@@ -30,9 +30,8 @@ const (
 	workOfTable  = 30  // a table in a reply, in which the special names are looked up, or in JSON
 )
 
-// onStack is how many values a library function can have on Lua's stack in Redis, with its arguments. Scripts reach this limit when they
-// ask for too many results.
-const onStack = 8000
+// luaStackMax is how many values a library function can have on Lua's stack in Redis, including its arguments. Scripts reach this limit when they ask for too many results.
+const luaStackMax = 8000
 
-// bytesOfResult is the memory of each result of a function that may have thousands.
+// bytesOfResult is the memory per result of a function that may return thousands.
 const bytesOfResult = 16

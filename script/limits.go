@@ -7,7 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/script/lua"
 )
 
-// Limits are the limits of one run. LimitError says which of them was passed.
+// Limits are the limits of one run. LimitError says which of them was exceeded.
 type (
 	Limits     = lua.Limits
 	LimitError = lua.LimitError
@@ -16,14 +16,13 @@ type (
 // Steps is the resource of a LimitError for steps. The only other resource is memory.
 const Steps = lua.Steps
 
-// Cost is what compiling a text takes, or loading a library. It is computed, and so the same on all nodes.
+// Cost is the cost of compiling a text or loading a library. It is computed, not measured, so it is the same on all nodes.
 type Cost struct{ Steps, Bytes int64 }
 
 // Add adds another cost.
 func (c *Cost) Add(o Cost) { c.Steps, c.Bytes = c.Steps+o.Steps, c.Bytes+o.Bytes }
 
-// Within reports whether code may cost so much. Limits below the defaults count as the defaults, so that lowering them for runs does not
-// refuse the stored scripts.
+// Within reports whether c is within the limits. Limits below the defaults count as the defaults, so that lowering them for runs does not reject stored scripts.
 func (c Cost) Within(l Limits) bool {
 	return !l.Strict || c.Steps <= max(l.Steps, lua.DefaultLimits.Steps) && c.Bytes <= max(l.Bytes, lua.DefaultLimits.Bytes)
 }
@@ -31,7 +30,7 @@ func (c Cost) Within(l Limits) bool {
 // ErrTooLarge is the reply for a text whose Cost is not within the limits.
 const ErrTooLarge Error = "ERR the script is too large to compile; script-memory-max and script-steps-max set the limits"
 
-// bytesOfFirstLine is what each byte of a line with "#!" may take when the line is split into words.
+// bytesOfFirstLine is the memory needed per byte to split a "#!" line into words.
 const bytesOfFirstLine = 64
 
 // firstLineCost returns the cost of reading the flags or the name in a text.
@@ -42,7 +41,7 @@ func firstLineCost(text string) Cost {
 	return Cost{Bytes: int64(strings.IndexByte(text, '\n')+1) * bytesOfFirstLine}
 }
 
-// compile compiles a text and adds to c what that takes. It stops with ErrTooLarge as soon as c is not within the limits.
+// compile compiles a text and adds the cost to c. It stops with ErrTooLarge as soon as c exceeds the limits.
 func (c *Cost) compile(source, text string, l Limits) (chunk *lua.Chunk, err error) {
 	defer func() {
 		if !c.Within(l) {
@@ -69,5 +68,5 @@ func NumberSteps(arg []byte) int {
 		return 0
 	}
 	f, _ := lua.ScanNumber(text)
-	return 2 * lua.ScanSteps(text, f) // it is read here too
+	return 2 * lua.ScanSteps(text, f) // it is parsed here too
 }

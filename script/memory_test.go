@@ -126,8 +126,8 @@ func TestCostOfCode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if kept := int64(memoryNow().HeapAlloc - before); kept > s.Cost.Bytes {
-			t.Errorf("%s takes %d bytes, and counts for %d", piece, kept, s.Cost.Bytes)
+		if retained := int64(memoryNow().HeapAlloc - before); retained > s.Cost.Bytes {
+			t.Errorf("%s takes %d bytes, and counts for %d", piece, retained, s.Cost.Bytes)
 		}
 	}
 }
@@ -141,9 +141,9 @@ func TestNestedSumsCompile(t *testing.T) {
 
 func TestCostWithin(t *testing.T) {
 	high := Limits{Steps: 1 << 40, Bytes: 1 << 40, Strict: true}
-	for _, c := range []struct{ set, most Limits }{{smallMemory, lua.DefaultLimits}, {high, high}} {
+	for _, c := range []struct{ set, effective Limits }{{smallMemory, lua.DefaultLimits}, {high, high}} {
 		for more := int64(-1); more <= 1; more++ {
-			for _, cost := range []Cost{{Steps: c.most.Steps + more}, {Bytes: c.most.Bytes + more}} {
+			for _, cost := range []Cost{{Steps: c.effective.Steps + more}, {Bytes: c.effective.Bytes + more}} {
 				if cost.Within(c.set) != (more <= 0) || !cost.Within(Limits{}) {
 					t.Errorf("%v within %v: %v", cost, c.set, cost.Within(c.set))
 				}

@@ -18,7 +18,7 @@ func (e *Engine) redisVersion() (text string, number int) {
 	return "7.0.15", 7<<16 | 15
 }
 
-// What scripts that were written for Valkey see in addition. The version is the first one of Valkey, so they expect nothing newer.
+// Additional values for scripts that were written for Valkey. The version is Valkey's first, so that they expect nothing newer.
 const (
 	serverName    = "redoubt"
 	valkeyVersion = "7.2.4"
@@ -29,7 +29,7 @@ const (
 const (
 	stepsCommand        = 200
 	bytesOfCommandsStep = 16
-	workOfRefusal       = 160 // in addition for an error, by the strict rules
+	workOfErrorReply    = 160 // extra for an error reply, under the strict rules
 )
 
 // Flags of redis.set_repl, which have no effect: every replica runs every script.
@@ -72,7 +72,7 @@ func (e *Engine) addRedis(functions bool) {
 	e.addProtectedCall()
 }
 
-// publish puts the table redis among globals. Valkey's name for it comes with the strict rules: earlier runs must not find it.
+// publish adds the table redis to globals. Valkey's name for it exists only under the strict rules, because replayed older runs must not see it.
 func (e *Engine) publish(globals, lib *lua.Table) {
 	globals.SetText("redis", lib.Value())
 	if e.strict {
@@ -83,7 +83,7 @@ func (e *Engine) publish(globals, lib *lua.Table) {
 	}
 }
 
-// raise ends a library function with an error. The error has no position, like those of Redis.
+// raise aborts a library function with an error. The error has no position, like those of Redis.
 func raise(c *lua.Call, text string) { c.Throw(field(c, "err", c.NewString(text))) }
 
 // addProtectedCall changes pcall: for an error that is a reply, it returns the text.
@@ -104,7 +104,7 @@ func (e *Engine) addProtectedCall() {
 	}, pcall))
 }
 
-// A reply that is closer to 0 than shortInteger has too few bytes to cost a step. So it need not be encoded.
+// An integer reply whose magnitude is below shortInteger is too short to cost a step, so it need not be encoded.
 const shortInteger = 100_000_000_000
 
 // call is redis.call, or redis.pcall if raises is false, which returns errors instead of raising them.
@@ -132,36 +132,35 @@ func (e *Engine) call(c *lua.Call, raises bool) {
 		c.Return(lua.Number(float64(n)))
 		return
 	}
-	if e.strict && reply.Longer(buffersKeepMax) {
-		e.roomForReply(c, reply)
+	if e.strict && reply.Longer(idleBufferMax) {
+		e.allocReplyBuffer(c, reply)
 	}
 	e.reply = reply.Append(e.reply[:0], e.proto) // copied before anything is charged, since that may pause the script and invalidate the reply
 	if reply.IsError() && e.strict {             // it may repeat a long argument, and is copied for the statistics
-		work += workOfRefusal + len(e.reply)/bytesPerStep
+		work += workOfErrorReply + len(e.reply)/bytesPerStep
 	}
 	if reply.IsError() && raises {
 		c.Charge(work)
 		raise(c, string(e.reply[1:len(e.reply)-2]))
 	}
 	c.Charge(work + len(e.reply)/bytesOfCommandsStep)
-	c.HoldAll()
+	c.PinAll()
 	c.Return(e.fromReply(c))
 	switch n := len(e.reply); {
-	case n > buffersKeepMax:
-		c.Work(n / bytesPerStep) // it was copied to new memory several times
+	case n > idleBufferMax:
+		c.ChargeStrict(n / bytesPerStep) // it was copied to new memory several times
 		e.reply = nil
 	case n > shortReplyMax:
-		c.Work(n / bytesPerStep / 2) // only its strings took new memory
+		c.ChargeStrict(n / bytesPerStep / 2) // only its strings took new memory
 	}
 }
 
-// roomForReply makes the buffer for a long reply. It ends the script if the reply is longer than all its memory. It charges nothing, since
-// the script must not pause here.
-func (e *Engine) roomForReply(c *lua.Call, reply resp.Value) {
+// allocReplyBuffer allocates the buffer for a long reply. It aborts the script if the reply exceeds its whole memory limit. It charges nothing, because the script must not pause here.
+func (e *Engine) allocReplyBuffer(c *lua.Call, reply resp.Value) {
 	if reply.Longer(e.run.Limits.Bytes) {
-		c.Exhaust()
+		c.AbortOutOfMemory()
 	}
-	size := int64(buffersKeepMax)
+	size := int64(idleBufferMax)
 	for reply.Longer(size) {
 		size += size / 4
 	}
@@ -171,13 +170,12 @@ func (e *Engine) roomForReply(c *lua.Call, reply resp.Value) {
 // shortArgumentsMax is how many bytes the arguments of a command may have before their copy is charged.
 const shortArgumentsMax = 1 << 10
 
-// roomForArguments charges for a copy of all arguments, and for the command that reads them. Then it makes the buffer. It does so
-// once for a call.
-func (e *Engine) roomForArguments(c *lua.Call) {
-	if e.paid {
+// allocArgumentBuffer charges for a copy of all arguments and for the command that reads them, and then allocates the buffer. It does so once per call.
+func (e *Engine) allocArgumentBuffer(c *lua.Call) {
+	if e.argsCharged {
 		return
 	}
-	e.paid = true
+	e.argsCharged = true
 	size, digits := 0, 0
 	for _, v := range c.Args() {
 		if s, is := v.Text(); is {
@@ -191,7 +189,7 @@ func (e *Engine) roomForArguments(c *lua.Call) {
 	c.Grow(size)
 	c.Charge(size / bytesPerStep)
 	if size > cap(e.text) {
-		clear(e.argv[len(e.argv):cap(e.argv)]) // they would keep earlier buffers
+		clear(e.argv[len(e.argv):cap(e.argv)]) // they would keep earlier buffers alive
 		e.text = slices.Grow(e.text, size-len(e.text))
 	}
 }
@@ -199,9 +197,9 @@ func (e *Engine) roomForArguments(c *lua.Call) {
 // arguments converts the arguments of the call into those of a command.
 func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
 	e.argv, e.text = e.argv[:0], e.text[:0]
-	e.paid = !e.strict
+	e.argsCharged = !e.strict
 	if c.Len() > shortArgumentsMax/numberLenMax {
-		e.roomForArguments(c)
+		e.allocArgumentBuffer(c)
 	}
 	for _, v := range c.Args() {
 		from := len(e.text)
@@ -209,7 +207,7 @@ func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
 			e.text = appendNumber(e.text, f)
 		} else if s, is := v.Text(); is {
 			if from+len(s) > shortArgumentsMax {
-				e.roomForArguments(c)
+				e.allocArgumentBuffer(c)
 			}
 			e.text = append(e.text, s...)
 		} else {
@@ -231,10 +229,10 @@ func (e *Engine) writeLog(c *lua.Call) {
 	if !ok {
 		raise(c, "ERR First argument must be a number (log level).")
 	}
-	if !(level > -1 && level < 4) { // nor NaN
+	if !(level > -1 && level < 4) { // also rejects NaN
 		raise(c, "ERR Invalid debug level.")
 	}
-	c.Work(workOfLine + c.Len()*workOfWord) // also on the nodes that write no line
+	c.ChargeStrict(workOfLine + c.Len()*workOfWord) // also on the nodes that do not log
 	if e.run.Log == nil {
 		return
 	}
@@ -274,7 +272,7 @@ func sha1Hex(c *lua.Call) {
 	}
 	s, _ := c.ToText(c.Arg(1))
 	c.Charge(len(s) / 4)
-	c.Work(workOfHash + len(s)/bytesPerStep)
+	c.ChargeStrict(workOfHash + len(s)/bytesPerStep)
 	c.Return(c.NewString(Hash([]byte(s))))
 }
 
@@ -296,11 +294,11 @@ func errorReply(c *lua.Call) {
 		c.Return(field(c, "err", c.NewString("ERR wrong number or type of arguments")))
 		return
 	}
-	c.Work(len(text) / bytesPerStep)
+	c.ChargeStrict(len(text) / bytesPerStep)
 	c.Return(field(c, "err", c.NewString(withCode(text))))
 }
 
-// withCode adds a code to an error text without a space, which has none. A dash in front does not belong to the text.
+// withCode prefixes ERR to an error text that has no space, and therefore no code. A leading dash is removed.
 func withCode(text string) string {
 	if text != "" && text[0] == '-' {
 		text = text[1:]
@@ -335,7 +333,7 @@ func (e *Engine) checkCommand(c *lua.Call) {
 	if c.Len() == 0 {
 		raise(c, "ERR Please specify at least one argument for this redis lib call")
 	}
-	c.Work(stepsCommand + c.Len()*workOfWord)
+	c.ChargeStrict(stepsCommand + c.Len()*workOfWord)
 	if _, ok := e.arguments(c); !ok {
 		raise(c, "ERR Lua redis lib command arguments must be strings or integers")
 	}

@@ -21,27 +21,26 @@ func addStruct(s *lua.State) {
 
 const (
 	integerSizeMax = 32
-	alignmentMost  = 8 // the largest alignment of any type, which a ! without a number sets
+	alignmentMax   = 8 // the largest alignment of any type, which a ! without a number sets
 )
 
-// fields reads a format such as ">!4 i2 Bc0". Most fields have a letter and a size. Between them, other characters change the byte order
-// and the alignment.
-type fields struct {
+// formatReader reads a format such as ">!4 i2 Bc0". Most fields have a letter and a size. Between them, other characters change the byte order and the alignment.
+type formatReader struct {
 	*lua.Call
-	format string
-	big    bool // big endian; at first the order is little endian, as on Redis' machines
-	align  int  // the largest alignment of a field
+	format    string
+	bigEndian bool // the default is little endian, as for Redis on x86-64
+	align     int  // the largest alignment of a field
 }
 
-func formatOf(c *lua.Call) fields { return fields{Call: c, format: c.Text(1), align: 1} }
+func formatOf(c *lua.Call) formatReader { return formatReader{Call: c, format: c.Text(1), align: 1} }
 
 // next reads a letter and the size of its field. ok is false at the end of the format, or at a zero byte.
-func (f *fields) next() (letter byte, size int, ok bool) {
+func (f *formatReader) next() (letter byte, size int, ok bool) {
 	if f.format == "" || f.format[0] == 0 {
 		return 0, 0, false
 	}
 	f.Charge(stepsPerField)
-	f.Work(workOfField)
+	f.ChargeStrict(workOfField)
 	letter = f.format[0]
 	f.format = f.format[1:]
 	switch letter {
@@ -63,14 +62,14 @@ func (f *fields) next() (letter byte, size int, ok bool) {
 	return letter, size, true
 }
 
-// number reads the digits behind a letter, or returns otherwise if there are none.
-func (f *fields) number(otherwise int) int {
+// number reads the digits after a letter, or returns fallback if there are none.
+func (f *formatReader) number(fallback int) int {
 	if f.format == "" || f.format[0]-'0' > 9 {
-		return otherwise
+		return fallback
 	}
 	n := 0
 	for f.format != "" && f.format[0]-'0' <= 9 {
-		f.Work(1)
+		f.ChargeStrict(1)
 		digit := int(f.format[0] - '0')
 		if n > (math.MaxInt32-digit)/10 {
 			f.Errorf("integral size overflow")
@@ -82,15 +81,15 @@ func (f *fields) number(otherwise int) int {
 }
 
 // control handles a character that is not a field.
-func (f *fields) control(letter byte) {
+func (f *formatReader) control(letter byte) {
 	switch letter {
 	case ' ':
 	case '>':
-		f.big = true
+		f.bigEndian = true
 	case '<':
-		f.big = false
+		f.bigEndian = false
 	case '!':
-		f.align = f.number(alignmentMost)
+		f.align = f.number(alignmentMax)
 		if f.align <= 0 || f.align&(f.align-1) != 0 {
 			f.Errorf("alignment %d is not a power of 2", f.align)
 		}
@@ -100,7 +99,7 @@ func (f *fields) control(letter byte) {
 }
 
 // padding returns how many bytes are between a position and the next field.
-func (f *fields) padding(at int, letter byte, size int) int {
+func (f *formatReader) padding(at int, letter byte, size int) int {
 	if size == 0 || letter == 'c' {
 		return 0
 	}
@@ -181,15 +180,15 @@ func structPack(c *lua.Call) {
 	c.Return(b.Value())
 }
 
-// numberOf returns an argument as a number. For the first missing argument, Redis' error text has nil in place of no value.
-func (f *fields) numberOf(arg int) float64 {
+// numberOf returns an argument as a number. For the first missing argument, Redis' error says "nil" instead of "no value".
+func (f *formatReader) numberOf(arg int) float64 {
 	if arg == f.Len()+1 {
 		f.ArgError(arg, "number expected, got nil")
 	}
 	return f.Number(arg)
 }
 
-func (f *fields) textOf(arg int) string {
+func (f *formatReader) textOf(arg int) string {
 	if arg == f.Len()+1 {
 		f.ArgError(arg, "string expected, got nil")
 	}
@@ -197,7 +196,7 @@ func (f *fields) textOf(arg int) string {
 }
 
 // packInteger packs the lowest 64 bits of a number. A longer field begins with zeros, even if the number is negative.
-func (f *fields) packInteger(v float64, size int) []byte {
+func (f *formatReader) packInteger(v float64, size int) []byte {
 	n := uint64(lua.ToInt(v))
 	if v > 0 {
 		n = lua.ToUnsigned(v)
@@ -211,8 +210,8 @@ func (f *fields) packInteger(v float64, size int) []byte {
 }
 
 // order converts between big endian and the byte order of the format, in place.
-func (f *fields) order(bytes []byte) []byte {
-	if !f.big {
+func (f *formatReader) order(bytes []byte) []byte {
+	if !f.bigEndian {
 		for i, j := 0, len(bytes)-1; i < j; i, j = i+1, j-1 {
 			bytes[i], bytes[j] = bytes[j], bytes[i]
 		}
@@ -233,7 +232,7 @@ func structUnpack(c *lua.Call) {
 		}
 	}
 	if c.Strict() {
-		c.HoldAll()
+		c.PinAll()
 	}
 	var values []lua.Value
 	for {
@@ -243,7 +242,7 @@ func structUnpack(c *lua.Call) {
 		}
 		at += f.padding(at, letter, size)
 		check(size)
-		if len(values)+4 > onStack {
+		if len(values)+4 > luaStackMax {
 			c.Errorf("stack overflow (too many results)")
 		}
 		field := []byte(nil)
@@ -264,21 +263,21 @@ func structUnpack(c *lua.Call) {
 				values = values[:len(values)-1]
 				check(size)
 			}
-			values = append(values, c.NewPart(data[at:at+size]))
+			values = append(values, c.NewSubstring(data[at:at+size]))
 		case 's':
 			size = strings.IndexByte(data[at:], 0)
 			if size < 0 {
-				c.Work((len(data) - at) / bytesOfCommandsStep)
+				c.ChargeStrict((len(data) - at) / bytesOfCommandsStep)
 				c.Errorf("unfinished string in data")
 			}
-			values = append(values, c.NewPart(data[at:at+size]))
+			values = append(values, c.NewSubstring(data[at:at+size]))
 			size++
 		default:
 			f.control(letter)
 		}
 		at += size
 	}
-	c.Take(len(values) * bytesOfResult)
+	c.GrowStrict(len(values) * bytesOfResult)
 	for _, v := range values {
 		c.Push(v)
 	}
@@ -286,7 +285,7 @@ func structUnpack(c *lua.Call) {
 }
 
 // previous returns the last value as a size.
-func (f *fields) previous(values []lua.Value) int {
+func (f *formatReader) previous(values []lua.Value) int {
 	if len(values) > 0 {
 		if n, ok := f.ToNumber(values[len(values)-1]); ok {
 			return int(lua.ToUnsigned(n)) // numbers above 2^63-1 become negative
@@ -296,7 +295,7 @@ func (f *fields) previous(values []lua.Value) int {
 	return 0
 }
 
-// unpackInteger uses the last 64 bits of a field. In a longer field, it looks for the sign bit where Redis' machines do.
+// unpackInteger uses the last 64 bits of a field. In a longer field, it looks for the sign bit where Redis on x86-64 does.
 func unpackInteger(field []byte, signed bool) lua.Value {
 	var n uint64
 	for _, b := range field {

@@ -16,15 +16,14 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// While NOSPACE is raised, disk space is freed again and again. The pause after a run is reclaimPause, or reclaimShare times the duration of the run
-// if that is longer: each run may write the whole store.
+// While NOSPACE is raised, disk space is reclaimed repeatedly. The pause after a run is reclaimPause, or reclaimPauseFactor times the duration of the run if that is longer: each run may rewrite the whole store.
 const (
-	reclaimPause = 3 * time.Second
-	reclaimShare = 4
+	reclaimPause       = 3 * time.Second
+	reclaimPauseFactor = 4
 )
 
-// faults returns the alarms that this node raises on its own, without an entry in the log.
-func (srv *Server) faults() (list []alarm.Alarm) {
+// localAlarms returns the alarms that this node raises on its own, without an entry in the log.
+func (srv *Server) localAlarms() (list []alarm.Alarm) {
 	switch {
 	case srv.writer.Guard.NoSpace.Load():
 		list = append(list, alarm.Alarm{Name: members.FullDisk, Reason: "free disk space is below free-space-reserve: this member refuses growing writes, and ends when nothing is left; delete and compact, or make room"})
@@ -32,7 +31,7 @@ func (srv *Server) faults() (list []alarm.Alarm) {
 		list = append(list, alarm.Alarm{Name: members.LowDisk, Reason: fmt.Sprintf("free disk space is below %d times free-space-reserve: growing writes will soon be refused; make room", diskspace.LowFactor)})
 	}
 	if !srv.loading.Load() {
-		if why := srv.shards.Trouble(); why != "" {
+		if why := srv.shards.DownReason(); why != "" {
 			list = append(list, alarm.Alarm{Name: members.Slots, Reason: why})
 		}
 	}
@@ -42,29 +41,29 @@ func (srv *Server) faults() (list []alarm.Alarm) {
 	return list
 }
 
-// diskFull refuses growing writes on this node while its disk is full. It also has the log compacted, to make room.
-func (srv *Server) diskFull(full bool) {
+// onDiskFull makes this node refuse writes that need more space while its disk is full. It also compacts the Raft log to free space.
+func (srv *Server) onDiskFull(full bool) {
 	srv.writer.Guard.NoSpace.Store(full)
-	srv.group.Look() // so that the other members learn of it at once
-	if full && srv.freeing.CompareAndSwap(false, true) {
-		go func() { // ends with the snapshot, or when the replica is closed
-			defer srv.freeing.Store(false)
+	srv.group.RequestRound() // so that the other members learn of it at once
+	if full && srv.compactingLog.CompareAndSwap(false, true) {
+		go func() { // exits when the snapshot is done, or when the replica is closed
+			defer srv.compactingLog.Store(false)
 			if err := srv.replica.Snapshot(); err != nil {
-				srv.log.Warn("the log was not compacted to make room", "err", err)
+				srv.log.Warn("could not compact the Raft log to free disk space", "err", err)
 			}
 		}()
 	}
 }
 
-// alarmed refuses or allows writes on this node according to the alarms in the log. The goroutine that applies calls it.
-func (srv *Server) alarmed(list []sm.Alarm) {
-	srv.writer.Guard.OverFull.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
+// onAlarms makes this node refuse or allow writes according to the replicated alarms. The apply goroutine calls it.
+func (srv *Server) onAlarms(list []sm.Alarm) {
+	srv.writer.Guard.OverQuota.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.NoSpace }))
 	srv.writer.Guard.Foreign.Store(slices.ContainsFunc(list, func(a sm.Alarm) bool { return a.Name == members.Foreign }))
 }
 
 // checkQuota raises this node's NOSPACE when its data outgrow quota-bytes, and disarms it when compaction has freed enough. It is called every
 // second, so a lost proposal is soon repeated.
-func (c *chores) checkQuota() {
+func (c *maintenance) checkQuota() {
 	srv := c.srv
 	quota := srv.conf.Bytes("quota-bytes")
 	over := quota > 0 && srv.diskUsed() > uint64(quota)
@@ -75,49 +74,47 @@ func (c *chores) checkQuota() {
 		}
 		return
 	}
-	srv.group.SetAlarmSoon(members.NoSpace, srv.replica.ID(), over)
+	srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)
 }
 
-// freed says how far deletion and compaction have come. While it stays the same, there is no more disk space to free.
-type freed struct {
+// reclaimState is the progress of deletion and compaction. While it stays the same, there is no more disk space to free.
+type reclaimState struct {
 	revision, compacted uint64
 	garbage             int
 }
 
-// reclaim begins to free the disk space of data that were deleted and compacted since the last run. The store itself would free it only after many
-// more writes, and NOSPACE refuses those.
-func (c *chores) reclaim() {
-	now := c.srv.freed()
-	if now == c.freed || c.srv.mono() < c.reclaimFrom.Load() || c.giving.Swap(true) {
+// reclaim starts to free the disk space of data that was deleted and compacted since the last run. The store itself would free it only after many more writes, and NOSPACE refuses those.
+func (c *maintenance) reclaim() {
+	now := c.srv.reclaimState()
+	if now == c.lastReclaimed || c.srv.mono() < c.nextReclaimAt.Load() || c.releasing.Swap(true) {
 		return
 	}
-	c.freed = now
+	c.lastReclaimed = now
 	c.done.Go(func() {
-		defer c.giving.Store(false)
+		defer c.releasing.Store(false)
 		began := c.srv.mono()
 		if err := c.freeDisk(); err != nil {
-			c.srv.log.Debug("the disk of what was deleted was not freed", "err", err) // expected while a snapshot is loaded, and when the server ends
+			c.srv.log.Debug("could not reclaim the disk space of deleted data", "err", err) // expected while a snapshot is loaded, and during shutdown
 		}
-		ended := c.srv.mono()
-		c.reclaimFrom.Store(ended + max(int64(reclaimPause), reclaimShare*(ended-began)))
+		finished := c.srv.mono()
+		c.nextReclaimAt.Store(finished + max(int64(reclaimPause), reclaimPauseFactor*(finished-began)))
 	})
 }
 
-// freeDisk merges all files of the store if the disk has room for a second copy of the data: no old file is removed before all are merged. Without
-// that room it only flushes, and leaves it to Pebble which files to merge.
-func (c *chores) freeDisk() error {
-	room, err := diskspace.Free(c.srv.conf.String("dir"))
-	if err == nil && room-c.srv.conf.Bytes("free-space-reserve") > int64(c.srv.diskUsed()) {
-		return c.srv.machine.Reclaim(c.srv.group.Life())
+// freeDisk merges all files of the store if there is space for a second copy of the data: no old file is removed before all are merged. Otherwise it only flushes, and lets Pebble choose which files to merge.
+func (c *maintenance) freeDisk() error {
+	free, err := diskspace.Free(c.srv.conf.String("dir"))
+	if err == nil && free-c.srv.conf.Bytes("free-space-reserve") > int64(c.srv.diskUsed()) {
+		return c.srv.machine.Reclaim(c.srv.group.Context())
 	}
-	return c.srv.machine.GiveBack(c.ended)
+	return c.srv.machine.ReleaseMemory(c.stopping)
 }
 
-func (srv *Server) freed() (f freed) {
+func (srv *Server) reclaimState() (f reclaimState) {
 	defer srv.machine.RUnlock()
 	if srv.machine.RLock() {
 		store := srv.machine.Space().Store
-		f = freed{store.Revision(), store.Compacted(), store.Garbage()}
+		f = reclaimState{store.Revision(), store.Compacted(), store.Garbage()}
 	}
 	return f
 }
@@ -161,14 +158,14 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 			return errNoMember
 		}
 	}
-	return s.Later(func() resp.Value {
+	return s.RunOnPool(func() resp.Value {
 		disarmed := int64(0)
 		for _, a := range srv.machine.Alarms() {
 			if name != "" && a.Name != name || node != 0 && a.Node != node {
 				continue
 			}
 			if err := srv.group.SetAlarm(a.Name, a.Node, false); err != nil {
-				return commit.Fault(err)
+				return commit.ErrorReply(err)
 			}
 			disarmed++
 		}

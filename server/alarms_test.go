@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestQuotaEndsByDeleting: deletions are few bytes, and free the disk all the same while all that would flush them is refused.
+// TestQuotaEndsByDeleting: deletions free disk space, although they are too small to cause a flush and all larger writes are refused.
 func TestQuotaEndsByDeleting(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--quota-bytes", "1mb")
@@ -20,18 +20,18 @@ func TestQuotaEndsByDeleting(t *testing.T) {
 		w.Send("SET", "k"+strconv.Itoa(i), string(value))
 		w.Want("+ OK")
 	}
-	c.Want("SAVE", "OK") // what is in memory only takes no disk
-	raised := func() bool { return strings.Contains(c.Say("RAFT ALARM LIST"), "NOSPACE") }
+	c.Want("SAVE", "OK") // data that is only in memory takes no disk space
+	raised := func() bool { return strings.Contains(c.Run("RAFT ALARM LIST"), "NOSPACE") }
 	talk.Until(t, "NOSPACE", raised)
 	c.Want("DEL k0 k1 k2 k3", "(integer) 4")
 	c.Want("COMPACT "+strconv.FormatUint(n.revision(), 10), "OK")
 	talk.Until(t, "room by deleting", func() bool { return !raised() })
 }
 
-func TestDisarmTakesWhatIsNamed(t *testing.T) {
+func TestDisarmSelectsAlarms(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	for node := range uint64(3) { // members that were removed, whose alarms nobody raises again
+	for node := range uint64(3) { // removed members, whose alarms are not raised again
 		for _, name := range []string{"CORRUPT", "NOSPACE"} {
 			if err := n.group.SetAlarm(name, node+1, true); err != nil {
 				t.Fatal(err)

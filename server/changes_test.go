@@ -12,8 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// asks sends a command and returns the reply.
-func (c *wireClient) asks(args ...string) wire.Reply {
+// call sends a command and returns the reply.
+func (c *wireClient) call(args ...string) wire.Reply {
 	c.T.Helper()
 	c.Send(args...)
 	r, err := c.Read()
@@ -23,17 +23,17 @@ func (c *wireClient) asks(args ...string) wire.Reply {
 	return r
 }
 
-// line is asks of a line, quoted as for redis-cli; the reply is plain.
-func (c *wireClient) line(text string) string {
+// callLine is call for a line that is quoted as for redis-cli. It returns the reply as plain text.
+func (c *wireClient) callLine(text string) string {
 	c.T.Helper()
 	args, err := conf.SplitArgs(text)
 	if err != nil {
 		c.T.Fatal(err)
 	}
-	return talk.Plain(c.asks(args...))
+	return talk.Plain(c.call(args...))
 }
 
-// changesOf are the entries of a stream's reply, one to a line, without the main revision.
+// changesOf formats the entries of a stream reply, one per line, without the main revision.
 func changesOf(r wire.Reply) string {
 	var lines []string
 	for _, e := range r.Elems {
@@ -43,8 +43,8 @@ func changesOf(r wire.Reply) string {
 	return strings.Join(lines, "\n")
 }
 
-// TestChangeLog is what the log says of each command.
-func TestChangeLog(t *testing.T) {
+// TestChangeFeed checks the entries of the change feed for each command.
+func TestChangeFeed(t *testing.T) {
 	n := startNode(t)
 	c := n.wire(t)
 	for _, test := range []struct{ command, changes string }{
@@ -81,38 +81,37 @@ func TestChangeLog(t *testing.T) {
 		{"FLUSHDB", "0 op flush db 0"},
 		{"FLUSHDB", ""},
 	} {
-		now := strconv.FormatInt(c.asks("REVISION").Int, 10)
-		if got := c.line(test.command); strings.HasPrefix(got, "ERR") {
+		now := strconv.FormatInt(c.call("REVISION").Int, 10)
+		if got := c.callLine(test.command); strings.HasPrefix(got, "ERR") {
 			t.Errorf("%s: %s", test.command, got)
 		}
-		if got := changesOf(c.asks("XRANGE", "__changes+prev__", "("+now+"-4294967295", "+")); got != test.changes && test.changes != "-" {
+		if got := changesOf(c.call("XRANGE", "__changes+prev__", "("+now+"-4294967295", "+")); got != test.changes && test.changes != "-" {
 			t.Errorf("%s\nis in the log as\n%s\nwant\n%s", test.command, got, test.changes)
 		}
 	}
 	long := strings.Repeat("0123456789", 1000)
-	c.asks("SET", "s", long)
+	c.call("SET", "s", long)
 	for _, test := range []struct{ command, changes string }{
 		{"SETRANGE s 10 ab", "0 op patch db 0 key s offset 10 value ab length 10000"},
 		{"APPEND s xyz", "0 op patch db 0 key s offset 10000 value xyz length 10003"},
 		{"PEXPIREAT s 99999999999999", "0 op attr db 0 key s expires 99999999999999"},
 		{"RENAME s u", "0 op del db 0 key s moved 1\n1 op set db 0 key u value " + long[:10] + "ab" + long[12:] + "xyz expires 99999999999999"},
 	} {
-		now := strconv.FormatInt(c.asks("REVISION").Int, 10)
-		c.line(test.command)
-		if got := changesOf(c.asks("XRANGE", "__changes__", "("+now+"-4294967295", "+")); got != test.changes {
+		now := strconv.FormatInt(c.call("REVISION").Int, 10)
+		c.callLine(test.command)
+		if got := changesOf(c.call("XRANGE", "__changes__", "("+now+"-4294967295", "+")); got != test.changes {
 			t.Errorf("%s\nis in the log as\n%.300s\nwant\n%.300s", test.command, got, test.changes)
 		}
 	}
 }
 
-// TestChangesAsked is what the commands on streams answer about the log.
-func TestChangesAsked(t *testing.T) {
+func TestStreamCommandsOnChangeFeed(t *testing.T) {
 	n := startNode(t)
 	c := n.wire(t)
 	for _, command := range []string{"SET a 1", "MSET b 2 user:1 x c 3", "SET d 4", "SELECT 1", "SET user:2 y", "SELECT 0"} {
-		c.line(command)
+		c.callLine(command)
 	}
-	now := c.asks("REVISION").Int // 4 of these, behind those of the node's own start
+	now := c.call("REVISION").Int // 4 of these, after those of the node's own startup
 	rev := func(text string) string {
 		for i := range int64(5) {
 			text = strings.ReplaceAll(text, "R"+strconv.FormatInt(i, 10), strconv.FormatInt(now-4+i, 10))
@@ -150,17 +149,17 @@ func TestChangesAsked(t *testing.T) {
 		{"XLEN __changes__x", "ERR the name is not understood: __changes[+prev][+keys][+progress]__[@db__][:pattern] is the log of changes"},
 		{"AT 1 XLEN __changes__", "ERR AT takes a read command on keys"},
 	} {
-		if got := c.line(rev(test.command)); got != rev(test.reply) {
+		if got := c.callLine(rev(test.command)); got != rev(test.reply) {
 			t.Errorf("%s = %s\nwant %s", rev(test.command), got, rev(test.reply))
 		}
 	}
-	c.line("MULTI")
-	if got := c.line("XLEN __changes__"); !strings.Contains(got, "not allowed inside a transaction") {
+	c.callLine("MULTI")
+	if got := c.callLine("XLEN __changes__"); !strings.Contains(got, "not allowed inside a transaction") {
 		t.Errorf("the log in MULTI: %s", got)
 	}
-	c.line("DISCARD")
-	c.line("COMPACT " + rev("R2"))
-	if got := c.asks("XLEN", "__changes__").Int; got != 2 {
+	c.callLine("DISCARD")
+	c.callLine("COMPACT " + rev("R2"))
+	if got := c.call("XLEN", "__changes__").Int; got != 2 {
 		t.Errorf("%d revisions are behind the compacted one, want 2", got)
 	}
 	for _, test := range []struct{ command, reply string }{
@@ -174,43 +173,43 @@ func TestChangesAsked(t *testing.T) {
 		{"XRANGE __changes__ R1 +", "COMPACTED required revision has been compacted"},
 		{"XINFO STREAM __changes__", "length 2 last-generated-id R4-0 entries-added R4 compacted R2 groups 0 first-entry R3-0 op set db 0 key d value 4 last-entry R4-0 op set db 1 key user:2 value y"},
 	} {
-		if got := c.line(rev(test.command)); got != rev(test.reply) {
+		if got := c.callLine(rev(test.command)); got != rev(test.reply) {
 			t.Errorf("%s = %s\nwant %s", rev(test.command), got, rev(test.reply))
 		}
 	}
 }
 
-// TestFollowersWait: when something is written, each follower gets what its name asks for, all of it, and nothing twice.
-func TestFollowersWait(t *testing.T) {
+// TestConsumersBlock: after a write, each blocked consumer gets everything that its stream name selects, and nothing twice.
+func TestConsumersBlock(t *testing.T) {
 	n := startNode(t)
 	c := n.wire(t)
-	all := n.waiting(t, 3, "XREAD", "BLOCK", "0", "STREAMS", "__changes__", "$")
-	users := n.waiting(t, 2, "XREAD", "BLOCK", "0", "STREAMS", "__changes+prev__:user:*", "$")
-	c.line("SET a 1")
-	rev := c.asks("REVISION").Int
+	all := n.blockedClients(t, 3, "XREAD", "BLOCK", "0", "STREAMS", "__changes__", "$")
+	users := n.blockedClients(t, 2, "XREAD", "BLOCK", "0", "STREAMS", "__changes+prev__:user:*", "$")
+	c.callLine("SET a 1")
+	rev := c.call("REVISION").Int
 	for _, r := range all {
-		r.HearsPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key a value 1", rev))
+		r.ExpectPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key a value 1", rev))
 	}
-	c.line("MSET user:1 x b 2 user:2 y")
+	c.callLine("MSET user:1 x b 2 user:2 y")
 	for _, r := range users {
-		r.HearsPlain(fmt.Sprintf("__changes+prev__:user:* %d-0 op set db 0 key user:1 value x %[1]d-2 op set db 0 key user:2 value y", rev+1))
+		r.ExpectPlain(fmt.Sprintf("__changes+prev__:user:* %d-0 op set db 0 key user:1 value x %[1]d-2 op set db 0 key user:2 value y", rev+1))
 	}
 	n.untilBlocked(t, 0)
 	r := all[0]
 	r.Send("XREAD", "BLOCK", "0", "STREAMS", "__changes__", strconv.FormatInt(rev, 10))
-	r.HearsPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key user:1 value x %[1]d-1 op set db 0 key b value 2 %[1]d-2 op set db 0 key user:2 value y", rev+1))
+	r.ExpectPlain(fmt.Sprintf("__changes__ %d-0 op set db 0 key user:1 value x %[1]d-1 op set db 0 key b value 2 %[1]d-2 op set db 0 key user:2 value y", rev+1))
 	r.Send("XREAD", "BLOCK", "20", "STREAMS", "__changes__", "$")
-	r.Hears("* ")
-	r.Send("SET", "c", "3") // a pipeline: what waits comes behind the writes before it
+	r.Expect("* ")
+	r.Send("SET", "c", "3") // a pipeline: the blocking read is answered after the writes before it
 	r.Send("XREAD", "BLOCK", "20", "STREAMS", "__changes__", "$")
-	r.HearsPlain("OK")
-	r.Hears("* ")
-	w := n.waiting(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "__changes__:x", "$")[0]
+	r.ExpectPlain("OK")
+	r.Expect("* ")
+	w := n.blockedClients(t, 1, "XREAD", "BLOCK", "0", "STREAMS", "__changes__:x", "$")[0]
 	id := strconv.FormatInt(w.id(c), 10)
-	if got := c.asks("CLIENT", "UNBLOCK", id).Int; got != 1 {
+	if got := c.call("CLIENT", "UNBLOCK", id).Int; got != 1 {
 		t.Errorf("CLIENT UNBLOCK = %d", got)
 	}
-	w.Hears("* ")
+	w.Expect("* ")
 	w.Send("XREAD", "BLOCK", "0", "STREAMS", "__changes__:x", "$")
 	w.Close()
 	n.untilBlocked(t, 0)
@@ -219,9 +218,9 @@ func TestFollowersWait(t *testing.T) {
 	}
 }
 
-// id is the client's, by what another client is told.
+// id returns the client's ID, as another client sees it.
 func (c *wireClient) id(from *wireClient) int64 {
-	for _, line := range strings.Split(from.asks("CLIENT", "LIST").Text, "\n") {
+	for _, line := range strings.Split(from.call("CLIENT", "LIST").Text, "\n") {
 		if strings.Contains(line, "cmd=xread") && strings.Contains(line, "flags=b") {
 			id, _ := strconv.ParseInt(strings.TrimPrefix(strings.Fields(line)[0], "id="), 10, 64)
 			return id
@@ -230,39 +229,39 @@ func (c *wireClient) id(from *wireClient) int64 {
 	return 0
 }
 
-// TestQuietFollower keeps its place while others write: it is not sent back to where it began, and compaction does not pass it.
-func TestQuietFollower(t *testing.T) {
+// TestIdleConsumer: a consumer's position advances while others write unrelated keys, so compaction does not pass it.
+func TestIdleConsumer(t *testing.T) {
 	n := startNode(t, "--history-max-changes", "100")
 	c := n.wire(t)
-	c.line("SET quiet 1")
-	start := strconv.FormatInt(c.asks("REVISION").Int, 10)
+	c.callLine("SET quiet 1")
+	start := strconv.FormatInt(c.call("REVISION").Int, 10)
 	r := n.wire(t)
-	if got := r.line("XREAD BLOCK 1 STREAMS __changes__:quiet " + start); got != "" {
+	if got := r.callLine("XREAD BLOCK 1 STREAMS __changes__:quiet " + start); got != "" {
 		t.Errorf("nothing is %s", got)
 	}
 	for range 50 {
-		c.line("SET loud 1")
+		c.callLine("SET loud 1")
 	}
-	if got := r.line("XREAD BLOCK 1 STREAMS __changes__:quiet " + start); got != "" {
+	if got := r.callLine("XREAD BLOCK 1 STREAMS __changes__:quiet " + start); got != "" {
 		t.Errorf("nothing is %s", got)
 	}
 	now, compacted := n.clients.Changes().Revisions()
-	if held, ok := n.followedAnywhere(compacted); !ok || held != now {
-		t.Errorf("compaction may go to %d, %v, want %d", held, ok, now)
+	if pinned, ok := n.groupCompactionLimit(compacted); !ok || pinned != now {
+		t.Errorf("compaction may go to %d, %v, want %d", pinned, ok, now)
 	}
-	c.line("COMPACT " + strconv.FormatUint(now, 10))
-	c.line("SET quiet 2")
-	if got, want := r.line("XREAD BLOCK 1000 STREAMS __changes__:quiet "+start), fmt.Sprintf("__changes__:quiet %d-0 op set db 0 key quiet value 2", now+1); got != want {
+	c.callLine("COMPACT " + strconv.FormatUint(now, 10))
+	c.callLine("SET quiet 2")
+	if got, want := r.callLine("XREAD BLOCK 1000 STREAMS __changes__:quiet "+start), fmt.Sprintf("__changes__:quiet %d-0 op set db 0 key quiet value 2", now+1); got != want {
 		t.Errorf("behind the compacted revision is %s, want %s", got, want)
 	}
 }
 
-// TestFollowersMissNothing has clients follow in every way while others write: each sees what the log has in the end, once and in order.
-func TestFollowersMissNothing(t *testing.T) {
+// TestConsumersMissNothing runs every kind of consumer during writes. Each must see every entry of the change feed, once and in order.
+func TestConsumersMissNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c := n.wire(t)
-	start := strconv.FormatInt(c.asks("REVISION").Int, 10)
+	start := strconv.FormatInt(c.call("REVISION").Int, 10)
 	var followers []func() error
 	seen := make([][]string, 0, 20)
 	for i := range cap(seen) {
@@ -298,7 +297,7 @@ func TestFollowersMissNothing(t *testing.T) {
 	}
 	writes := 1500
 	if testing.Short() {
-		writes = 300 // with the race detector, beside which a follower with COUNT 1 takes long
+		writes = 300 // with the race detector, a consumer with COUNT 1 is slow
 	}
 	for i := range writes {
 		key := string("abc"[i%3])
@@ -333,7 +332,7 @@ func TestFollowersMissNothing(t *testing.T) {
 	for _, list := range seen {
 		name := list[0]
 		if want[name] == "" {
-			for _, e := range c.asks("XRANGE", name, "("+start+"-4294967295", "+").Elems {
+			for _, e := range c.call("XRANGE", name, "("+start+"-4294967295", "+").Elems {
 				want[name] += talk.Plain(e) + "\n"
 			}
 		}
@@ -343,31 +342,31 @@ func TestFollowersMissNothing(t *testing.T) {
 	}
 }
 
-// TestFollowerHoldsCompaction: the leader keeps the history that a client of another node has yet to read.
-func TestFollowerHoldsCompaction(t *testing.T) {
+// TestConsumerDelaysCompaction: the leader retains the history that a client of another node has yet to read.
+func TestConsumerDelaysCompaction(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t, "--history-max-changes", "10")
 	do := func(node int, line string) string { return talk.Plain(nodes[node].do(t, line)) }
 	do(0, "SET k 0")
 	start := do(1, "REVISION")
-	r, err := wire.Dial(nodes[1].addr(), talk.Patience)
+	r, err := wire.Dial(nodes[1].addr(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
 	c := &wireClient{&talk.Wire{T: t, Conn: r}}
-	c.line("XREAD BLOCK 1 STREAMS __changes__ " + start)
+	c.callLine("XREAD BLOCK 1 STREAMS __changes__ " + start)
 	talk.Until(t, "the leader has heard of the follower", func() bool {
-		_, ok := nodes[0].followedAnywhere(0)
+		_, ok := nodes[0].groupCompactionLimit(0)
 		return ok
 	})
 	do(0, "SET k 1")
-	c.line("XREAD COUNT 1 STREAMS __changes__ " + start)
+	c.callLine("XREAD COUNT 1 STREAMS __changes__ " + start)
 	for range 50 {
 		do(0, "SET k 2")
 	}
-	nodes[0].chores.round() // the chores do so each second
-	if got := c.line("XREAD COUNT 1 STREAMS __changes__ " + start); !strings.HasSuffix(got, "value 1") {
+	nodes[0].maintenance.runHousekeeping() // as maintenance does every second
+	if got := c.callLine("XREAD COUNT 1 STREAMS __changes__ " + start); !strings.HasSuffix(got, "value 1") {
 		t.Errorf("a follower reads on with %s", got)
 	}
 	r.Close()
@@ -376,15 +375,15 @@ func TestFollowerHoldsCompaction(t *testing.T) {
 	})
 }
 
-// TestFollowersRights: to follow a pattern takes the right to read all keys that match it.
-func TestFollowersRights(t *testing.T) {
+// TestConsumerPermissions: consuming a pattern needs permission to read all keys that match it.
+func TestConsumerPermissions(t *testing.T) {
 	n := startNode(t)
 	c := n.wire(t)
-	c.line("ACL SETUSER ada on >secret ~user:* +xread +xrange")
-	start := strconv.FormatInt(c.asks("REVISION").Int, 10)
-	c.line("SET user:1 x")
+	c.callLine("ACL SETUSER ada on >secret ~user:* +xread +xrange")
+	start := strconv.FormatInt(c.call("REVISION").Int, 10)
+	c.callLine("SET user:1 x")
 	r := n.wire(t)
-	if got := r.line("AUTH ada secret"); got != "OK" {
+	if got := r.callLine("AUTH ada secret"); got != "OK" {
 		t.Fatal(got)
 	}
 	for _, test := range []struct{ command, reply string }{
@@ -395,7 +394,7 @@ func TestFollowersRights(t *testing.T) {
 		{"XRANGE __changes__:use* - +", "NOPERM "},
 		{"XLEN __changes__", "NOPERM "},
 	} {
-		if got := r.line(test.command); !strings.Contains(got, test.reply) {
+		if got := r.callLine(test.command); !strings.Contains(got, test.reply) {
 			t.Errorf("%s = %s, want %s", test.command, got, test.reply)
 		}
 	}

@@ -19,10 +19,10 @@ import (
 
 // backupCommands returns the commands that `redoubt backup` sends to a node.
 func (srv *Server) backupCommands() []sessionCommand {
-	one := func(name, syntax, summary, cost string, arity command.Arity, f run) sessionCommand {
-		return declare.Grouped("redoubt", declare.Costing(cost, declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|command.NoMulti, acl.Dangerous, f)))
+	one := func(name, syntax, summary, cost string, arity command.Arity, f commandHandler) sessionCommand {
+		return declare.WithGroup("redoubt", declare.WithComplexity(cost, declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|command.NoMulti, acl.Dangerous, f)))
 	}
-	return []sessionCommand{declare.Grouped("redoubt", declare.Node("BACKUP", "", "A container for commands that copy all data.", "redoubt", command.AtLeast(2), 0, 0, nil,
+	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("BACKUP", "", "A container for commands that copy all data.", "redoubt", command.AtLeast(2), 0, 0, nil,
 		one("START", "[revision]", "Pins all data as of a revision, by default the current one, and tells what it is.", "O(N) with N keys and elements", command.Between(2, 3), srv.backupStart),
 		one("READ", "id", "Returns the next piece of a backup, and null behind the last.", "O(1)", command.Exactly(3), srv.backupRead),
 		one("STOP", "id", "Ends a backup before it is read to its end.", "O(1)", command.Exactly(3), srv.backupStop),
@@ -44,24 +44,24 @@ func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 		}
 	}
 	stale := s.Peer().Stale
-	return s.Later(func() resp.Value {
+	return s.RunOnPool(func() resp.Value {
 		if !stale && srv.writer.AwaitReadIndex() != nil {
 			return commit.NoQuorum
 		}
 		id, b, err := srv.startBackup(rev)
 		if err != nil {
-			return backupFault(err)
+			return backupErrorReply(err)
 		}
 		text, number := resp.BulkString, func(n uint64) resp.Value { return resp.BulkString(strconv.FormatUint(n, 10)) }
 		return resp.Map(
 			text("id"), number(id), text("cluster"), text(members.FormatID(srv.replica.Cluster())), text("node"), text(members.FormatID(srv.replica.ID())),
 			text("revision"), number(b.rev), text("compacted"), number(b.facts.Compacted), text("applied"), number(b.facts.Applied),
-			text("logtime"), number(uint64(srv.machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.content)),
+			text("logtime"), number(uint64(srv.machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.contentHash)),
 		)
 	})
 }
 
-func backupFault(err error) resp.Value {
+func backupErrorReply(err error) resp.Value {
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
 		return command.ErrorReply(mvcc.ErrCompacted)
@@ -76,15 +76,15 @@ func (srv *Server) backupRead(s *clients.Session, args [][]byte) resp.Value {
 	if !ok {
 		return argv.ErrNotInteger
 	}
-	return s.Later(func() resp.Value {
-		piece, err := srv.backups.read(id)
+	return s.RunOnPool(func() resp.Value {
+		chunk, err := srv.backups.read(id)
 		switch {
 		case err != nil:
-			return backupFault(err)
-		case len(piece) == 0:
+			return backupErrorReply(err)
+		case len(chunk) == 0:
 			return resp.Null()
 		}
-		return resp.Bulk(piece)
+		return resp.Bulk(chunk)
 	})
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestBackupAsksTheGroup: a follower that is cut off cannot know which writes were acknowledged. It gives a backup only to a READONLY client.
-func TestBackupAsksTheGroup(t *testing.T) {
+// TestBackupNeedsQuorum: a follower that is cut off cannot know which writes were acknowledged. It gives a backup only to a READONLY client.
+func TestBackupNeedsQuorum(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)
 	leader, follower := leaderFirst(nodes)
@@ -22,10 +22,10 @@ func TestBackupAsksTheGroup(t *testing.T) {
 	}
 	leader.Close()
 	stale.Want("READONLY", "OK")
-	if got := stale.Say("BACKUP START"); !strings.Contains(got, "revision") {
+	if got := stale.Run("BACKUP START"); !strings.Contains(got, "revision") {
 		t.Errorf("BACKUP START of a READONLY client = %s", got)
 	}
-	c, err := wire.Dial(follower.addr(), talk.Patience)
+	c, err := wire.Dial(follower.addr(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,9 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// refusedOfSlots are the subcommands of CLUSTER that change slots or nodes, or ask for the keys of a slot. They are refused, because only
-// the log decides about slots and nodes, and keys are not kept by slots.
-var refusedOfSlots = []struct {
+// refusedClusterSubcommands change slots or nodes, or ask for the keys of a slot. They are refused, because slots and nodes change only through the log, and keys are not stored by slot.
+var refusedClusterSubcommands = []struct {
 	name, syntax, since string
 	arity               command.Arity
 	flags               command.Flags
@@ -38,50 +37,50 @@ var refusedOfSlots = []struct {
 
 // clusterCommands returns the declarations of CLUSTER and ASKING, for clients and tools that expect a node of Redis Cluster.
 func (srv *Server) clusterCommands() []sessionCommand {
-	one := func(name, summary, since string, f run) sessionCommand {
-		return declare.Grouped("cluster", declare.Node(name, "", summary, since, command.Exactly(2), declare.Anytime, 0, f))
+	one := func(name, summary, since string, f commandHandler) sessionCommand {
+		return declare.WithGroup("cluster", declare.Node(name, "", summary, since, command.Exactly(2), declare.Anytime, 0, f))
 	}
-	shown := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f run) sessionCommand {
-		return declare.Grouped("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity, flags|command.Stale, 0, srv.inCluster(f)))
+	clusterOnly := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
+		return declare.WithGroup("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity, flags|command.Stale, 0, srv.requireClusterMode(f)))
 	}
 	subcommands := []sessionCommand{
 		one("INFO", "Returns information about the state of a node.", "3.0.0", srv.clusterInfo),
 		one("MYID", "Returns the ID of a node.", "3.0.0", srv.clusterMyID),
-		shown("KEYSLOT", "key", "Returns the hash slot for a key.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
-		shown("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(*clients.Session, [][]byte) resp.Value { return resp.Array() }),
-		shown("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(s *clients.Session, _ [][]byte) resp.Value { return resp.BulkString(srv.replID()) }),
-		shown("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, srv.clusterNodes),
-		shown("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
-		shown("SHARDS", "", "Returns the shards with their slots and members.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
-		shown("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
-		declare.Added(keyspace.SemanticsOfShards, declare.Hinted("request_policy:all_shards", declare.Hinted("nondeterministic_output",
-			declare.Costing("O(N) with N being the number of keys.",
-				shown("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
+		clusterOnly("KEYSLOT", "key", "Returns the hash slot for a key.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
+		clusterOnly("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(*clients.Session, [][]byte) resp.Value { return resp.Array() }),
+		clusterOnly("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(s *clients.Session, _ [][]byte) resp.Value { return resp.BulkString(srv.replID()) }),
+		clusterOnly("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, srv.clusterNodes),
+		clusterOnly("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
+		clusterOnly("SHARDS", "", "Returns the shards with their slots and members.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
+		clusterOnly("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin, srv.clusterReplicas),
+		declare.Added(keyspace.SemanticsOfShards, declare.WithTip("request_policy:all_shards", declare.WithTip("nondeterministic_output",
+			declare.WithComplexity("O(N) with N being the number of keys.",
+				clusterOnly("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
 					"Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats))))),
-		shown("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
+		clusterOnly("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0", command.Exactly(2), 0, srv.clusterSlots),
 		declare.Help[*clients.Session]("5.0.0", "CLUSTER", acl.Slow,
 			"INFO", "    Return information about the cluster.",
 			"MYID", "    Return the node id.",
 			"SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC])", "    Return the keys, memory and load of slots.",
 			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS", "    Answer as a Redis Cluster does, with cluster-enabled."),
 	}
-	for _, c := range refusedOfSlots {
-		alone, inShard, summary := errFixedSlots, errShardSlots, "Refused: see RAFT and RAFT SHARD."
+	for _, c := range refusedClusterSubcommands {
+		unsharded, inShard, summary := errFixedSlots, errShardSlots, "Refused: see RAFT and RAFT SHARD."
 		if c.flags == 0 {
-			alone, inShard, summary = errKeysOfSlots, errShardKeys, "Refused: see CLUSTER SLOT-STATS."
+			unsharded, inShard, summary = errKeysOfSlots, errShardKeys, "Refused: see CLUSTER SLOT-STATS."
 		}
 		f := func(*clients.Session, [][]byte) resp.Value {
 			if srv.machine.Slots() != nil {
 				return inShard
 			}
-			return alone
+			return unsharded
 		}
-		subcommands = append(subcommands, declare.Grouped("cluster", declare.Node(c.name, c.syntax, summary, c.since, c.arity, c.flags|command.Stale, 0, srv.inCluster(f))))
+		subcommands = append(subcommands, declare.WithGroup("cluster", declare.Node(c.name, c.syntax, summary, c.since, c.arity, c.flags|command.Stale, 0, srv.requireClusterMode(f))))
 	}
-	asking := srv.inCluster(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
+	asking := srv.requireClusterMode(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
 	return []sessionCommand{
-		declare.Grouped("cluster", declare.Node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0, 0, nil, subcommands...)),
-		declare.Grouped("cluster", declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.", "3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
+		declare.WithGroup("cluster", declare.Node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0, 0, nil, subcommands...)),
+		declare.WithGroup("cluster", declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.", "3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
 	}
 }
 
@@ -90,13 +89,13 @@ func (srv *Server) clusterCommands() []sessionCommand {
 func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	info := srv.replica.Info()
 	state, assigned, failing, failed, nodes, size := "ok", slot.Count, 0, 0, len(info.Members), 1
-	if srv.machine.Slots() != nil || srv.shards.Claimed() != nil {
+	if srv.machine.Slots() != nil || srv.shards.ClaimedReply() != nil {
 		assigned, nodes, size = 0, 0, 0
 		for _, shard := range srv.shards.Map() {
 			n := shard.Slots.Len()
 			if assigned, nodes, size = assigned+n, nodes+len(shard.Nodes), size+min(n, 1); shard.Down {
 				failed += n
-			} else if !shard.Led {
+			} else if !shard.HasLeader {
 				failing += n
 			}
 		}
@@ -105,8 +104,8 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 		state = "fail"
 	}
 	var w infoWriter
-	shown := srv.showsCluster()
-	if !shown { // not a field of Redis, which refuses CLUSTER INFO without cluster mode
+	enabled := srv.clusterEnabled()
+	if !enabled { // not a field of Redis, which refuses CLUSTER INFO without cluster mode
 		w.field("cluster_enabled", 0)
 	}
 	w.field("cluster_state", state)
@@ -118,7 +117,7 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	w.field("cluster_size", size)
 	w.field("cluster_current_epoch", info.Term)
 	w.field("cluster_my_epoch", info.Term)
-	if shown { // always 0, as there is no cluster bus
+	if enabled { // always 0, as there is no cluster bus
 		w.field("cluster_stats_messages_sent", 0)
 		w.field("cluster_stats_messages_received", 0)
 	}

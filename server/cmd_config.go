@@ -25,7 +25,7 @@ import (
 func (srv *Server) configCommands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
 	return []sessionCommand{declare.Node("CONFIG", "", "A container for server configuration commands.", "2.0.0", command.AtLeast(2), 0, 0, nil,
-		declare.Costing("O(N) when N is the number of configuration parameters provided",
+		declare.WithComplexity("O(N) when N is the number of configuration parameters provided",
 			declare.Node("GET", "parameter [parameter ...]", "Returns the effective values of configuration parameters.", "2.0.0", command.AtLeast(3), flags, 0, srv.configGet)),
 		declare.Help[*clients.Session]("5.0.0", "CONFIG", 0,
 			"GET <pattern>",
@@ -38,7 +38,7 @@ func (srv *Server) configCommands() []sessionCommand {
 			"    Rewrite the configuration file."),
 		declare.Node("RESETSTAT", "", "Resets the server's statistics.", "2.0.0", command.Exactly(2), flags, 0, srv.configResetStat),
 		declare.Node("REWRITE", "", "Persists the effective configuration to file.", "2.8.0", command.Exactly(2), flags, 0, srv.configRewrite),
-		declare.Hinted("response_policy:all_succeeded", declare.Hinted("request_policy:all_nodes", declare.Costing("O(N) when N is the number of configuration parameters provided",
+		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes", declare.WithComplexity("O(N) when N is the number of configuration parameters provided",
 			declare.Node("SET", "parameter value [parameter value ...]", "Sets configuration parameters in-flight.", "2.0.0", command.AtLeast(4), flags, 0, srv.configSet)))),
 	)}
 }
@@ -70,10 +70,10 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 			return resp.Error("ERR " + p[0] + " can be 0 only when all members run release 0.4.0 or later")
 		}
 	}
-	if password, ok := passwordOf(srv.conf, pairs); ok && srv.users.InForce() {
-		return srv.setPassword(s, password, clusterPairs(srv.conf, changed), pairs)
+	if password, ok := passwordOf(srv.conf, pairs); ok && srv.users.Supported() {
+		return srv.setPassword(s, password, sharedPairs(srv.conf, changed), pairs)
 	}
-	if shared := clusterPairs(srv.conf, changed); len(shared) > 0 {
+	if shared := sharedPairs(srv.conf, changed); len(shared) > 0 {
 		return srv.setShared(s, shared, pairs)
 	}
 	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
@@ -82,14 +82,13 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// errStartOnly refuses a change of directives that Redis can change while it runs. This server reads them only at the start.
+// errStartupOnly refuses a change of a directive that Redis can change at run time, but that this server reads only at startup.
 var (
-	errStartOnly = errors.New("this directive is read when the server starts; change the configuration file and restart")
+	errStartupOnly = errors.New("this directive is read when the server starts; change the configuration file and restart")
 )
 
-// startOnly reports whether a directive cannot change while the node runs, although conf allows it. The sockets, the
-// state machine and the Raft group are made only once, at the start.
-func startOnly(d conf.Directive) bool {
+// isStartupOnly reports whether a directive cannot change at run time, although conf allows it. The sockets, the state machine and the Raft group are created only once, at startup.
+func isStartupOnly(d conf.Directive) bool {
 	switch d.Name {
 	case "port", "bind", "tls-port", "unixsocket", "unixsocketperm", "raft-port", "raft-bind", "tls-cluster", "dir", "io-threads":
 		return true
@@ -100,7 +99,7 @@ func startOnly(d conf.Directive) bool {
 // reviewConf refuses changes that are not possible at run time. changed leaves out the directives that keep their value, except
 // those that name TLS files.
 func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string, err error) {
-	secure := false
+	tlsChecked := false
 	for _, name := range changed {
 		d, _ := next.Lookup(name)
 		switch {
@@ -108,15 +107,15 @@ func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string
 			return name, errors.New("Unable to listen on this port. Check server logs.")
 		case d.Name == "maxclients" && next.Int("maxclients") < 1:
 			return name, fmt.Errorf("argument must be between 1 and %d inclusive", d.Max)
-		case d.Name == "maxclients" && srv.clientRoom != nil && srv.clientRoom(next.Int("maxclients")) < next.Int("maxclients"):
-			return name, fmt.Errorf("The operating system is not able to handle the specified number of clients, try with %d", srv.clientRoom(next.Int("maxclients")))
-		case startOnly(d):
-			return name, errStartOnly
-		case isTLS(d.Name) && !secure:
+		case d.Name == "maxclients" && srv.clientCapacity != nil && srv.clientCapacity(next.Int("maxclients")) < next.Int("maxclients"):
+			return name, fmt.Errorf("The operating system is not able to handle the specified number of clients, try with %d", srv.clientCapacity(next.Int("maxclients")))
+		case isStartupOnly(d):
+			return name, errStartupOnly
+		case isTLS(d.Name) && !tlsChecked:
 			if err := srv.reviewTLS(next); err != nil {
 				return name, err
 			}
-			secure = true
+			tlsChecked = true
 		}
 	}
 	return "", nil
@@ -131,7 +130,7 @@ func (srv *Server) reviewTLS(next *conf.View) error {
 	if next.Int("tls-port") == 0 && !etcdHasTLS(next) {
 		return nil
 	}
-	err := srv.secure.Prepare(next)
+	err := srv.clientTLS.Prepare(next)
 	if err == nil {
 		err = tlsconf.Check(next)
 	}
@@ -156,19 +155,19 @@ func canListen(next *conf.View) bool {
 	return true
 }
 
-// configRewrite runs CONFIG REWRITE. It also writes the users that the cluster shares, unless they have a file of their own.
+// configRewrite runs CONFIG REWRITE. It also writes the group's replicated users, unless they are stored in aclfile.
 func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 	if srv.conf.File() == "" || srv.users.File() != "" || !srv.users.Shared() {
-		return srv.rewritten(srv.conf.Rewrite())
+		return srv.rewriteReply(srv.conf.Rewrite())
 	}
 	list := srv.users.All()
-	seen := func(now accounts.State) ([]keyspace.User, error) { return now.Saved(list), nil }
-	return s.ChangeUsers(seen, func() resp.Value {
-		return srv.rewritten(srv.conf.RewriteUsers(userWords(list)))
+	markSaved := func(now accounts.State) ([]keyspace.User, error) { return now.Saved(list), nil }
+	return s.ChangeUsers(markSaved, func() resp.Value {
+		return srv.rewriteReply(srv.conf.RewriteUsers(userWords(list)))
 	})
 }
 
-func (srv *Server) rewritten(err error) resp.Value {
+func (srv *Server) rewriteReply(err error) resp.Value {
 	switch {
 	case errors.Is(err, conf.ErrNoFile):
 		return resp.Error("ERR " + err.Error())
@@ -185,8 +184,8 @@ func (srv *Server) configResetStat(_ *clients.Session, _ [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// clusterPairs returns the pairs whose directives must have the same value on all nodes. They are changed through the log.
-func clusterPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
+// sharedPairs returns the pairs whose directives must have the same value on all nodes. They are changed through the log.
+func sharedPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 	view := set.View()
 	for _, p := range pairs {
 		if d, ok := view.Lookup(p[0]); ok && members.IsShared(&d) {
@@ -196,46 +195,46 @@ func clusterPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 	return shared
 }
 
-// setShared runs a CONFIG SET that names directives of the whole cluster. Those go through the log first. Then all pairs are set on this node.
+// setShared runs a CONFIG SET that includes replicated directives. Those go through the log first. Then all pairs are set on this node.
 func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
-	finish := s.Wait()
+	finish := s.Suspend()
 	srv.submitDirectives(shared, func(reply []byte, _ bool) {
-		fault, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
+		errReply, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
 		finish(func() resp.Value {
 			if failed {
-				return resp.Error(fault)
+				return resp.Error(errReply)
 			}
-			return srv.setBehindLog(s, pairs)
+			return srv.setLocalAfterCommit(s, pairs)
 		})
 	})
 	return resp.None
 }
 
-// setBehindLog sets pairs that were checked before the log took its part of them. They fail only if a file of TLS or a limit of the process has changed since.
-func (srv *Server) setBehindLog(s *clients.Session, pairs [][2]string) resp.Value {
+// setLocalAfterCommit sets pairs on this node after their replicated part was committed. They were checked before, so this fails only if a TLS file or a process limit has changed since.
+func (srv *Server) setLocalAfterCommit(s *clients.Session, pairs [][2]string) resp.Value {
 	if err := srv.conf.ChangeAs(s.Peer().Local, pairs, srv.reviewConf); err != nil {
 		return resp.Error("ERR the directives of the whole cluster are set, but not those of this node: " + err.Error())
 	}
 	return resp.OK()
 }
 
-// applyConf puts changed directives about the node into force. The packages clients and commit follow their own.
+// applyConf puts changed directives of the node into effect. Packages clients and commit subscribe to their own.
 func (srv *Server) applyConf(changed []string) {
 	view := srv.conf.View()
 	if slices.ContainsFunc(changed, isTLS) && (view.Int("tls-port") != 0 || etcdHasTLS(view)) {
-		srv.secure.Use()
+		srv.clientTLS.Use()
 	}
-	if slices.Contains(changed, "requirepass") && !srv.users.InForce() {
-		srv.users.GivePassword(view.String("requirepass"))
+	if slices.Contains(changed, "requirepass") && !srv.users.Supported() {
+		srv.users.SetLocalPassword(view.String("requirepass"))
 	}
 	if srv.replica != nil && (slices.Contains(changed, "heartbeat-interval") || slices.Contains(changed, "election-timeout")) {
-		srv.log.Info("heartbeat-interval and election-timeout count from the next start of this member on")
+		srv.log.Info("heartbeat-interval and election-timeout take effect when this member restarts")
 	}
-	if srv.chores != nil {
-		srv.chores.goOn()
+	if srv.maintenance != nil {
+		srv.maintenance.wake()
 	}
 	if srv.machine != nil && (slices.Contains(changed, "maxmemory") || slices.Contains(changed, "maxmemory-policy")) {
-		srv.coolDown()
+		srv.enforceMaxMemory()
 	}
 }
 
@@ -246,7 +245,7 @@ func (srv *Server) setPassword(s *clients.Session, password string, shared, pair
 		if len(shared) > 0 {
 			srv.submitDirectives(shared, func([]byte, bool) {})
 		}
-		return srv.setBehindLog(s, pairs)
+		return srv.setLocalAfterCommit(s, pairs)
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestFewerDatabases: a start does not put keys out of reach.
+// TestFewerDatabases: a restart with fewer databases does not make keys unreachable.
 func TestFewerDatabases(t *testing.T) {
 	t.Parallel()
 	n := newGroupNode(t)
@@ -30,7 +30,7 @@ func TestFewerDatabases(t *testing.T) {
 	n.Close()
 }
 
-// TestStartOverConfigSet: a start that undoes a CONFIG SET for the whole cluster says what it was.
+// TestStartOverConfigSet: a restart that overrides a replicated CONFIG SET logs the previous value.
 func TestStartOverConfigSet(t *testing.T) {
 	t.Parallel()
 	var log talk.Log
@@ -58,12 +58,12 @@ func TestRefusedConfigSetChangesNothing(t *testing.T) {
 	c := n.dial(t)
 	for _, good := range []string{"maxmemory-policy allkeys-lru", "requirepass secret", "requirepass secret maxmemory-policy allkeys-lru", "timeout 77"} {
 		for _, bad := range []string{"port 0", "bind 127.0.0.2", "hz many", "no-such 1"} {
-			if got := c.Say("CONFIG SET " + good + " " + bad); !strings.Contains(got, "ERR") {
+			if got := c.Run("CONFIG SET " + good + " " + bad); !strings.Contains(got, "ERR") {
 				t.Fatalf("CONFIG SET %s %s = %s", good, bad, got)
 			}
 			c.Want("SET behind it", "OK")
-			n.group.FollowDirectives()
-			if !n.users.Open() || n.conf.String("maxmemory-policy") != "noeviction" || n.conf.Int("timeout") != 0 {
+			n.group.SyncDirectives()
+			if !n.users.NeedsNoPassword() || n.conf.String("maxmemory-policy") != "noeviction" || n.conf.Int("timeout") != 0 {
 				t.Fatalf("CONFIG SET %s %s was refused, and took effect", good, bad)
 			}
 		}
@@ -82,8 +82,8 @@ func TestConfigSetWithoutQuorum(t *testing.T) {
 		said := leader.do(t, "CONFIG SET "+pair).Text
 		follower.open(t)
 		talk.Until(t, "the log goes on", func() bool { return leader.writer.Tick() == nil })
-		leader.group.FollowDirectives()
-		if took := !leader.users.Open() || leader.conf.String("maxmemory-policy") != "noeviction"; took && !strings.HasPrefix(said, "TIMEOUT") {
+		leader.group.SyncDirectives()
+		if took := !leader.users.NeedsNoPassword() || leader.conf.String("maxmemory-policy") != "noeviction"; took && !strings.HasPrefix(said, "TIMEOUT") {
 			t.Errorf("CONFIG SET %s = %s, and took effect", pair, said)
 		}
 		closeAll()
@@ -92,7 +92,7 @@ func TestConfigSetWithoutQuorum(t *testing.T) {
 
 // leaderFirst returns the nodes of a group of two.
 func leaderFirst(nodes []*groupNode) (leader, follower *groupNode) {
-	if nodes[0].group.Leads() {
+	if nodes[0].group.IsLeader() {
 		return nodes[0], nodes[1]
 	}
 	return nodes[1], nodes[0]

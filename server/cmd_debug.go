@@ -15,19 +15,19 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// debugSub is one subcommand of DEBUG. As in Redis, COMMAND and ACL do not know these subcommands.
-type debugSub struct {
+// debugSubcommand is one subcommand of DEBUG. As in Redis, COMMAND and ACL do not know these subcommands.
+type debugSubcommand struct {
 	name   string
 	arity  command.Arity
 	syntax string // in HELP
 	help   string
-	run    run
+	run    commandHandler
 }
 
-// debugSubs returns the subcommands that the tests of Redis and of client libraries need. Some of them do nothing here. Other
+// debugSubcommands returns the subcommands that the tests of Redis and of client libraries need. Some of them do nothing here. Other
 // subcommands that only concern internals of Redis are missing.
-func (srv *Server) debugSubs() []debugSub {
-	return []debugSub{
+func (srv *Server) debugSubcommands() []debugSubcommand {
+	return []debugSubcommand{
 		{"CHANGE-REPL-ID", command.Exactly(2), "CHANGE-REPL-ID", "Does nothing: the id is that of the cluster.", debugOK},
 		{"CLIENT-EVICTION", command.Exactly(2), "CLIENT-EVICTION", "Show low level client eviction pools info (maxmemory-clients).", srv.debugClientEviction},
 		{"DIGEST", command.Exactly(2), "DIGEST", "Output a hex signature representing the current DB content.", srv.debugDigest},
@@ -50,7 +50,7 @@ func (srv *Server) debugSubs() []debugSub {
 }
 
 func (srv *Server) debugCommands() []sessionCommand {
-	return []sessionCommand{declare.Costing("Depends on subcommand.",
+	return []sessionCommand{declare.WithComplexity("Depends on subcommand.",
 		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "A container for debugging commands.", "1.0.0", command.AtLeast(2), declare.Operator|declare.Anytime|command.Protected, 0, srv.debugCommand))}
 }
 
@@ -58,7 +58,7 @@ func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) == 2 && argv.Is(args[1], "HELP") {
 		return srv.debugHelp()
 	}
-	for _, sub := range srv.debugSubs() {
+	for _, sub := range srv.debugSubcommands() {
 		if argv.Is(args[1], sub.name) && sub.arity.Allows(len(args)) {
 			return sub.run(s, args)
 		}
@@ -68,7 +68,7 @@ func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
 
 func (srv *Server) debugHelp() resp.Value {
 	var lines []string
-	for _, sub := range srv.debugSubs() {
+	for _, sub := range srv.debugSubcommands() {
 		lines = append(lines, sub.syntax, "    "+sub.help)
 	}
 	return declare.HelpText("DEBUG", lines...)
@@ -92,7 +92,7 @@ func (srv *Server) debugLog(_ *clients.Session, args [][]byte) resp.Value {
 
 func (srv *Server) debugActiveExpire(_ *clients.Session, args [][]byte) resp.Value {
 	n, _ := strconv.Atoi(string(args[2]))
-	srv.chores.expireOn.Store(n != 0)
+	srv.maintenance.activeExpire.Store(n != 0)
 	return resp.OK()
 }
 
@@ -105,7 +105,7 @@ func debugSleep(s *clients.Session, args [][]byte) resp.Value {
 	if err != nil || math.IsNaN(seconds) {
 		seconds = 0
 	}
-	finish := s.Wait()
+	finish := s.Suspend()
 	time.AfterFunc(time.Duration(max(0, min(seconds, debugSleepMax))*float64(time.Second)), func() { finish(resp.OK) })
 	return resp.None
 }
@@ -113,8 +113,8 @@ func debugSleep(s *clients.Session, args [][]byte) resp.Value {
 // debugFlush implements DEBUG RELOAD and DEBUG LOADAOF, with which Redis reads its data from disk again. Here that would take a restart of the node.
 // So debugFlush only makes sure that the files on disk hold all data.
 func (srv *Server) debugFlush(s *clients.Session, _ [][]byte) resp.Value {
-	return s.Later(func() resp.Value {
-		if !srv.saves.start(false) {
+	return s.RunOnPool(func() resp.Value {
+		if !srv.saves.tryStart(false) {
 			return errSaving
 		}
 		if err := srv.flush(); err != nil {

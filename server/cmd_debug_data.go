@@ -84,11 +84,10 @@ func digestOfElements(view *keyspace.View, it mvcc.Item) []byte {
 // digestChunk is the number of keys that debugDigest scans at a time.
 const digestChunk = 1000
 
-// debugDigest implements DEBUG DIGEST. It holds the store's read lock while it walks over all keys, so that the digest is of one moment. Writes wait
-// meanwhile.
+// debugDigest implements DEBUG DIGEST. It holds the store's read lock while it scans all keys, so that the digest describes a single revision. Writes wait meanwhile.
 func (srv *Server) debugDigest(s *clients.Session, _ [][]byte) resp.Value {
-	return s.Later(func() resp.Value {
-		if err := srv.writer.Tick(); err != nil { // then due keys have ended, and this node has applied all earlier writes
+	return s.RunOnPool(func() resp.Value {
+		if err := srv.writer.Tick(); err != nil { // afterwards, due keys have expired and this node has applied all earlier writes
 			return commit.NoQuorum
 		}
 		defer srv.machine.RUnlock()
@@ -127,8 +126,8 @@ func debugDigestValue(s *clients.Session, args [][]byte) resp.Value {
 
 // Limits of DEBUG POPULATE.
 const (
-	populateMax    = 10_000_000 // keys
-	populateFlight = 4096       // writes that wait for their replies at a time
+	populateMax         = 10_000_000 // keys
+	populateInFlightMax = 4096       // writes that wait for their replies at a time
 )
 
 // debugPopulate implements DEBUG POPULATE. It does not change keys that exist already.
@@ -147,7 +146,7 @@ func (srv *Server) debugPopulate(s *clients.Session, args [][]byte) resp.Value {
 		}
 	}
 	peer := s.Peer()
-	return s.Later(func() resp.Value {
+	return s.RunOnPool(func() resp.Value {
 		if err := srv.populate(peer.Name, peer.DB, int(count), prefix, int(size)); err != nil {
 			return commit.OutcomeUnknown
 		}
@@ -156,26 +155,26 @@ func (srv *Server) debugPopulate(s *clients.Session, args [][]byte) resp.Value {
 }
 
 func (srv *Server) populate(client string, db uint32, count int, prefix string, size int) error {
-	var under sync.WaitGroup
+	var pending sync.WaitGroup
 	var failed sync.Once
 	var err error
-	slots := make(chan struct{}, populateFlight)
+	slots := make(chan struct{}, populateInFlightMax)
 	for i := range count {
 		value := []byte("value:" + strconv.Itoa(i))
 		if size > 0 {
 			value = append(make([]byte, 0, size), value[:min(len(value), size)]...)[:size]
 		}
 		slots <- struct{}{}
-		under.Add(1)
+		pending.Add(1)
 		srv.writer.SubmitFor(client, db, [][]byte{[]byte("SETNX"), []byte(prefix + ":" + strconv.Itoa(i)), value}, func(_ []byte, lost bool) {
 			if lost {
 				failed.Do(func() { err = errNotPopulated })
 			}
 			<-slots
-			under.Done()
+			pending.Done()
 		})
 	}
-	under.Wait()
+	pending.Wait()
 	return err
 }
 

@@ -21,10 +21,10 @@ func (srv *Server) infoCommands() []sessionCommand {
 // that do not exist here (forks, fragmentation, replication links) are left out, except those that tools expect and
 // for which 0 is true.
 type infoSection struct {
-	name     string
-	title    string
-	standard bool // shown when no section is named
-	write    func(srv *Server, w *infoWriter)
+	name      string
+	title     string
+	isDefault bool // shown when no section is named
+	write     func(srv *Server, w *infoWriter)
 }
 
 // infoSections returns all sections, in the order of the reply.
@@ -51,7 +51,7 @@ func infoSections() []infoSection {
 // infoWriter collects the lines of the reply.
 type infoWriter struct {
 	strings.Builder
-	secure bool // the client that has sent INFO uses TLS
+	overTLS bool // the client that has sent INFO uses TLS
 }
 
 func (w *infoWriter) field(name string, value any) {
@@ -66,7 +66,7 @@ func (w *infoWriter) size(name string, n int64) {
 
 func (srv *Server) info(s *clients.Session, args [][]byte) resp.Value {
 	wanted := wantedSections(args[1:])
-	w := infoWriter{secure: s.Peer().TLS}
+	w := infoWriter{overTLS: s.Peer().TLS}
 	for _, section := range infoSections() {
 		if !wanted[section.name] {
 			continue
@@ -86,7 +86,7 @@ func wantedSections(args [][]byte) map[string]bool {
 	wanted := map[string]bool{}
 	add := func(all bool) {
 		for _, section := range infoSections() {
-			if all || section.standard {
+			if all || section.isDefault {
 				wanted[section.name] = true
 			}
 		}

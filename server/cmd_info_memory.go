@@ -10,23 +10,23 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// memoryReport has the figures for INFO memory, the MEMORY commands and the metrics, in bytes unless noted.
+// memoryReport has the values for INFO memory, the MEMORY commands and the metrics, in bytes unless noted.
 type memoryReport struct {
-	store   mvcc.MemoryStats
-	data    mvcc.DataMemory
-	heap    int64 // objects on Go's heap: live ones, and dead ones that are not collected yet
-	runtime int64 // all memory that Go's runtime has from the system
-	native  int64 // memory from C's allocator that the store does not use: that of the Raft log
-	spare   int64 // free memory that C's allocator keeps
-	used    int64 // the sum of store, heap and native
-	peak    int64 // the highest used of any report so far
-	rss     int64 // resident memory, as the kernel counts it
-	program int64 // part of rss: pages of the program's file
-	total   int64 // memory of the machine
-	keys    int64 // number of keys in all databases
+	store         mvcc.MemoryStats
+	data          mvcc.DataMemory
+	heap          int64 // objects on Go's heap: live ones, and dead ones that are not collected yet
+	runtime       int64 // all memory that Go's runtime has from the system
+	native        int64 // memory from C's allocator that the store does not use: that of the Raft log
+	allocatorFree int64 // free memory that C's allocator keeps
+	used          int64 // the sum of store, heap and native
+	peak          int64 // the highest used of any report so far
+	rss           int64 // resident memory, as the kernel counts it
+	program       int64 // part of rss: pages of the program's file
+	machineTotal  int64 // memory of the machine
+	keys          int64 // number of keys in all databases
 
-	scripts, libraries, texts int // numbers of scripts and of function libraries, and the bytes of their texts
-	functions                 int // number of functions in all libraries
+	scripts, libraries, scriptBytes int // numbers of scripts and of function libraries, and the bytes of their texts
+	functions                       int // number of functions in all libraries
 }
 
 // memoryPeak is the highest memory use that any report has found.
@@ -46,7 +46,7 @@ func (srv *Server) memoryReport() (r memoryReport) {
 	if srv.machine.RLock() {
 		space := srv.machine.Space()
 		r.store, r.data = space.Store.MemoryUsed(), space.Store.DataMemory()
-		r.scripts, r.libraries, r.texts = space.ScriptsInUse()
+		r.scripts, r.libraries, r.scriptBytes = space.ScriptsInUse()
 		r.functions = srv.machine.Functions()
 		view := space.Store.View()
 		for _, db := range view.Databases() {
@@ -62,7 +62,7 @@ func (srv *Server) memoryReport() (r memoryReport) {
 	r.used = r.store.Total - r.store.Heap + r.heap + r.native
 	r.peak = srv.peak.raise(r.used)
 	r.rss, r.program = memory.Resident()
-	r.total = memory.OfMachine()
+	r.machineTotal = memory.OfMachine()
 	return r
 }
 
@@ -72,12 +72,12 @@ func (r *memoryReport) countNative(c malloc.Stats) {
 		r.store.Heap += r.store.Engine
 		return
 	}
-	r.native, r.spare = max(0, c.Used-r.store.Engine-r.store.Reserved), c.Free
+	r.native, r.allocatorFree = max(0, c.Used-r.store.Engine-r.store.Reserved), c.Free
 }
 
-// named returns all memory whose use is known. It may be slightly more than rss.
-func (r *memoryReport) named() int64 {
-	return r.store.Total - r.store.Heap + r.runtime + r.native + r.spare + r.program
+// accounted returns all memory whose use is known. It may be slightly more than rss.
+func (r *memoryReport) accounted() int64 {
+	return r.store.Total - r.store.Heap + r.runtime + r.native + r.allocatorFree + r.program
 }
 
 // dataset returns the memory of the live keys, with their elements and with the values that are in memory.
@@ -104,11 +104,11 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("used_memory_go_heap", r.heap)
 	w.field("used_memory_go_total", r.runtime)
 	w.field("allocator_allocated", r.used)
-	w.field("allocator_active", r.named()-r.program)
+	w.field("allocator_active", r.accounted()-r.program)
 	w.field("allocator_resident", r.rss)
-	w.size("total_system_memory", r.total)
+	w.size("total_system_memory", r.machineTotal)
 	w.size("used_memory_lua", 0)
-	w.size("used_memory_scripts", int64(r.texts))
+	w.size("used_memory_scripts", int64(r.scriptBytes))
 	w.field("number_of_cached_scripts", r.scripts)
 	w.field("number_of_functions", r.functions)
 	w.field("number_of_libraries", r.libraries)

@@ -30,7 +30,7 @@ func infoServer(srv *Server, w *infoWriter) {
 	w.field("redis_git_dirty", 0)
 	w.field("redis_build_id", "0")
 	w.field("redis_mode", srv.redisMode())
-	w.field("os", fmt.Sprintf("%s %s %s", cText(uts.Sysname[:]), cText(uts.Release[:]), cText(uts.Machine[:])))
+	w.field("os", fmt.Sprintf("%s %s %s", cString(uts.Sysname[:]), cString(uts.Release[:]), cString(uts.Machine[:])))
 	w.field("arch_bits", 64)
 	w.field("monotonic_clock", "POSIX clock_gettime")
 	w.field("multiplexing_api", "epoll")
@@ -51,8 +51,8 @@ func infoServer(srv *Server, w *infoWriter) {
 	w.field("io_threads_active", boolNumber(srv.conf.Int("io-threads") > 1))
 }
 
-// cText returns the text of a zero-terminated buffer.
-func cText(b []byte) string {
+// cString returns the text of a zero-terminated buffer.
+func cString(b []byte) string {
 	text, _, _ := strings.Cut(string(b), "\x00")
 	return text
 }
@@ -97,13 +97,13 @@ func infoPersistence(srv *Server, w *infoWriter) {
 	w.field("rdb_bgsave_in_progress", boolNumber(p.running))
 	w.field("rdb_last_save_time", p.last.Unix())
 	w.field("rdb_last_bgsave_status", okOrErr(p.ok))
-	w.field("rdb_last_bgsave_time_sec", seconds(p.took))
-	w.field("rdb_current_bgsave_time_sec", p.current())
+	w.field("rdb_last_bgsave_time_sec", seconds(p.duration))
+	w.field("rdb_current_bgsave_time_sec", p.currentSeconds())
 	w.field("rdb_saves", p.count)
 	w.field("aof_enabled", 1)
 	w.field("aof_rewrite_in_progress", boolNumber(p.rewriting))
 	w.field("aof_rewrite_scheduled", 0)
-	w.field("aof_last_rewrite_time_sec", seconds(p.rewriteTook))
+	w.field("aof_last_rewrite_time_sec", seconds(p.rewriteDuration))
 	w.field("aof_current_rewrite_time_sec", -1)
 	w.field("aof_last_bgrewrite_status", okOrErr(p.rewriteOK))
 	w.field("aof_rewrites", p.rewrites)
@@ -161,7 +161,7 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("total_error_replies", st.ErrorReplies.Load())
 	w.field("total_reads_processed", st.Reads.Load()-st.ReadsBefore.Load())
 	m := srv.machine.Stats()
-	w.field("large_requests_beside_log", n.LargeBeside)
+	w.field("large_requests_beside_log", n.LargeInBackground)
 	w.field("large_requests_in_apply", n.LargeInApply)
 	w.field("entries_applied", m.Entries)
 	w.field("batches_applied", m.Batches)
@@ -206,7 +206,7 @@ func infoErrorStats(srv *Server, w *infoWriter) {
 }
 
 func infoCluster(srv *Server, w *infoWriter) {
-	w.field("cluster_enabled", boolNumber(srv.showsCluster()))
+	w.field("cluster_enabled", boolNumber(srv.clusterEnabled()))
 	if stats := srv.stats.Slots.Load(); stats != nil {
 		w.field("cluster_crossslot_requests", stats.Cross.Load())
 	}
@@ -232,8 +232,8 @@ func infoRaft(srv *Server, w *infoWriter) {
 	w.field("incarnation", counts.Incarnation)
 	w.field("batches_committed", counts.Batches)
 	w.field("requests_committed", counts.Requests)
-	w.field("batches_proposed_again", counts.Again)
-	w.field("batches_given_up", counts.GivenUp)
+	w.field("batches_proposed_again", counts.Retries)
+	w.field("batches_given_up", counts.Abandoned)
 	w.field("commit_usec", counts.Commit.Microseconds())
 	w.field("backlog_requests", requests)
 	w.field("backlog_bytes", bytes)

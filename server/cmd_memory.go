@@ -19,9 +19,9 @@ func (srv *Server) memoryCommands() []sessionCommand {
 		return c
 	}
 	slow := func(c sessionCommand) sessionCommand {
-		return declare.Costing("Depends on how much memory is allocated, could be slow", c)
+		return declare.WithComplexity("Depends on how much memory is allocated, could be slow", c)
 	}
-	usage := declare.Costing("O(1)", declare.Node[*clients.Session]("USAGE", "key [SAMPLES count]", "Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
+	usage := declare.WithComplexity("O(1)", declare.Node[*clients.Session]("USAGE", "key [SAMPLES count]", "Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
 	usage.Keys = command.KeyAt(2)
 	usage.Keys.Access = "RO"
 	usage.Read = memoryUsage
@@ -62,7 +62,7 @@ func memoryUsage(c *command.ReadCall) (resp.Value, error) {
 			return argv.ErrSyntax, nil
 		}
 	}
-	it, ok := c.View.Glance(c.At(2))
+	it, ok := c.View.FindUncounted(c.At(2))
 	if !ok {
 		return resp.Null(), nil
 	}
@@ -70,13 +70,13 @@ func memoryUsage(c *command.ReadCall) (resp.Value, error) {
 }
 
 func (srv *Server) memoryPurge(s *clients.Session, _ [][]byte) resp.Value {
-	return s.Later(func() resp.Value {
-		srv.giveBack(memory.All(srv.machine.Touched()), srv.chores.ended)
+	return s.RunOnPool(func() resp.Value {
+		srv.releaseMemory(memory.ReleaseAll(srv.machine.ReleasableBytes()), srv.maintenance.stopping)
 		return resp.OK()
 	})
 }
 
-// memoryStats implements MEMORY STATS. It uses the names of Redis where Redis has the same figure.
+// memoryStats implements MEMORY STATS. It uses Redis' names for the values that Redis also has.
 func (srv *Server) memoryStats(_ *clients.Session, _ [][]byte) resp.Value {
 	r := srv.memoryReport()
 	var pairs []resp.Value
@@ -101,11 +101,11 @@ func (srv *Server) memoryStats(_ *clients.Session, _ [][]byte) resp.Value {
 	number("keys.bytes-per-key", each)
 	number("dataset.bytes", r.dataset())
 	number("bounded.bytes", r.data.Used)
-	number("past.bytes", r.data.Past)
+	number("past.bytes", r.data.History)
 	add("dataset.percentage", resp.Double(100*ratio(r.dataset(), r.used)))
 	add("peak.percentage", resp.Double(100*ratio(r.used, r.peak)))
 	number("allocator.allocated", r.used)
-	number("allocator.active", r.named()-r.program)
+	number("allocator.active", r.accounted()-r.program)
 	number("allocator.resident", r.rss)
 	add("fragmentation", resp.Double(ratio(r.rss, r.used)))
 	number("fragmentation.bytes", r.rss-r.used)
@@ -149,25 +149,25 @@ func (srv *Server) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value 
 	return resp.Verbatim(fmt.Sprintf("store: records %d, values %d, elements %d, history %d, tree %d, table %d, chunks %d, slack %d, engine %d, total %d (%d on Go's heap)\n"+
 		"raft log: %d\ngo: objects %d, total %d\nc: free %d\nprogram: %d\nnamed: %d\nresident: %d\n",
 		m.Records, m.Values, m.Elements, m.History, m.Tree, m.Table, m.Chunks, m.Slack, m.Engine, m.Total, m.Heap,
-		r.native, r.heap, r.runtime, r.spare, r.program, r.named(), r.rss))
+		r.native, r.heap, r.runtime, r.allocatorFree, r.program, r.accounted(), r.rss))
 }
 
-// giveBackWhenCalm returns unneeded memory to the system when the server has been idle for some seconds. It does so on another goroutine, since it may
+// releaseMemoryWhenIdle returns unneeded memory to the system when the server has been idle for some seconds. It does so on another goroutine, since it may
 // flush the store, which waits for the disk.
-func (c *chores) giveBackWhenCalm() {
-	s := c.calm.Over(c.srv.machine.Touched())
-	if s == (memory.Spare{}) || c.giving.Swap(true) {
+func (c *maintenance) releaseMemoryWhenIdle() {
+	s := c.idleDetector.Tick(c.srv.machine.ReleasableBytes())
+	if s == (memory.Release{}) || c.releasing.Swap(true) {
 		return
 	}
 	c.done.Go(func() {
-		defer c.giving.Store(false)
-		c.srv.giveBack(s, c.ended)
+		defer c.releasing.Store(false)
+		c.srv.releaseMemory(s, c.stopping)
 	})
 }
 
-// giveBack returns the memory in s to the system. It may wait for the disk. Closing stop ends it early.
-func (srv *Server) giveBack(s memory.Spare, stop <-chan struct{}) {
-	if err := s.GiveBack(func() error { return srv.machine.GiveBack(stop) }); err != nil {
-		srv.log.Debug("memtables were not given back", "err", err) // a snapshot is being loaded, or the server is ending
+// releaseMemory returns the memory in s to the system. It may wait for the disk. Closing stop aborts it.
+func (srv *Server) releaseMemory(s memory.Release, stop <-chan struct{}) {
+	if err := s.Run(func() error { return srv.machine.ReleaseMemory(stop) }); err != nil {
+		srv.log.Debug("could not release the memtables", "err", err) // a snapshot is being loaded, or the server is shutting down
 	}
 }

@@ -12,7 +12,7 @@ import (
 // TestMigrateToRedis moves keys of every type to a redis-server.
 func TestMigrateToRedis(t *testing.T) {
 	redis, c := startRedis(t), startNode(t).dial(t)
-	port := strings.TrimPrefix(strings.Split(redis.Say("CONFIG GET port"), "\n")[1], "2) ")
+	port := strings.TrimPrefix(strings.Split(redis.Run("CONFIG GET port"), "\n")[1], "2) ")
 	to := "MIGRATE 127.0.0.1 " + port + " "
 	c.Want("SET s v PX 100000", "OK")
 	c.Want("RPUSH l 1 2 3", "(integer) 3")
@@ -25,7 +25,7 @@ func TestMigrateToRedis(t *testing.T) {
 	c.Want("EXISTS s l", "(integer) 2")
 	c.Want(to+"s 0 1000", "(error) ERR Target instance replied with error: BUSYKEY Target key name already exists.")
 	c.Want(to+`"" 0 1000 KEYS s set l z h x`, "(error) ERR Target instance replied with error: BUSYKEY Target key name already exists.")
-	c.Want("DBSIZE", "(integer) 2") // what has arrived is gone here
+	c.Want("DBSIZE", "(integer) 2") // the migrated keys are deleted here
 	c.Want(to+`"" 0 1000 REPLACE KEYS s l`, "OK")
 	c.Want("DBSIZE", "(integer) 0")
 	redis.Want("DBSIZE", "(integer) 6")
@@ -83,8 +83,8 @@ func TestMigrateKeepsWhatChanges(t *testing.T) {
 	c.Want("GET k", `"after"`)
 }
 
-// TestAbsentOfRedis: what Redis has and a group of equal nodes has not is refused with what to do.
-func TestAbsentOfRedis(t *testing.T) {
+// TestUnsupportedRedisCommands: commands that make no sense for a Raft group are refused with advice.
+func TestUnsupportedRedisCommands(t *testing.T) {
 	c := startNode(t, "--enable-module-command", "yes").dial(t)
 	c.Want("MODULE LIST", "(empty array)")
 	c.Contains("MODULE LOAD x.so", "(error) ERR there are no modules", "FUNCTION LOAD")

@@ -18,11 +18,11 @@ import (
 // write dbfilename, because backup jobs call them and then copy that file. They also flush the store to its files, so that the log can be shortened
 // and the next start is quick.
 func (srv *Server) persistenceCommands() []sessionCommand {
-	save := declare.Costing("O(N) where N is the total number of keys in all databases",
+	save := declare.WithComplexity("O(N) where N is the total number of keys in all databases",
 		declare.Node("SAVE", "", "Synchronously saves the database(s) to disk.", "1.0.0", command.Exactly(1), declare.Operator|command.NoMulti, 0, srv.save))
-	lastSave := declare.Hinted("nondeterministic_output",
+	lastSave := declare.WithTip("nondeterministic_output",
 		declare.Node("LASTSAVE", "", "Returns the Unix timestamp of the last successful save to disk.", "1.0.0", command.Exactly(1), declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.lastSave))
-	shutdown := declare.Costing("O(N) when saving, where N is the total number of keys in all databases when saving data, otherwise O(1)",
+	shutdown := declare.WithComplexity("O(N) when saving, where N is the total number of keys in all databases when saving data, otherwise O(1)",
 		declare.Node("SHUTDOWN", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "Synchronously saves the database(s) to disk and shuts down the server.", "1.0.0", command.AtLeast(1),
 			declare.Operator|declare.Anytime|command.NoMulti|command.AllowBusy, 0, srv.shutDown))
 	return []sessionCommand{
@@ -41,24 +41,24 @@ type saves struct {
 }
 
 type savesReport struct {
-	running      bool
-	rewriting    bool
-	started      time.Time
-	last         time.Time // when a save or a rewrite last succeeded; at first, when the process started
-	lastRevision uint64    // the revision that this save or rewrite covers
-	ok           bool
-	took         time.Duration // by the last save; negative: there was none
-	count        int64
-	rewriteOK    bool
-	rewriteTook  time.Duration // by the last rewrite; negative: there was none
-	rewrites     int64
+	running         bool
+	rewriting       bool
+	started         time.Time
+	last            time.Time // when a save or a rewrite last succeeded; at first, when the process started
+	lastRevision    uint64    // the revision that this save or rewrite covers
+	ok              bool
+	duration        time.Duration // of the last save; negative if there was none
+	count           int64
+	rewriteOK       bool
+	rewriteDuration time.Duration // of the last rewrite; negative if there was none
+	rewrites        int64
 }
 
-// begin sets the state at the start of the process, which has loaded the data of revision.
-func (p *saves) begin(revision uint64) {
+// init sets the state at startup, when the data of revision has been loaded.
+func (p *saves) init(revision uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.savesReport = savesReport{last: time.Now(), lastRevision: revision, ok: true, rewriteOK: true, took: -1, rewriteTook: -1}
+	p.savesReport = savesReport{last: time.Now(), lastRevision: revision, ok: true, rewriteOK: true, duration: -1, rewriteDuration: -1}
 }
 
 func (p *saves) report() savesReport {
@@ -79,15 +79,15 @@ func (srv *Server) revision() uint64 {
 	return srv.machine.Space().Store.Revision()
 }
 
-func (r *savesReport) current() int64 {
+func (r *savesReport) currentSeconds() int64 {
 	if !r.running {
 		return -1
 	}
 	return int64(time.Since(r.started) / time.Second)
 }
 
-// start reports whether the caller may begin a save or a rewrite: only one runs at a time. The caller ends it by finish.
-func (p *saves) start(rewrite bool) bool {
+// tryStart reports whether the caller may begin a save or a rewrite: only one runs at a time. If so, the caller must call finish.
+func (p *saves) tryStart(rewrite bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.running || p.rewriting {
@@ -103,10 +103,10 @@ func (p *saves) finish(revision uint64, err error) {
 	defer p.mu.Unlock()
 	took := time.Since(p.started)
 	if p.rewriting {
-		p.rewriteOK, p.rewriteTook = err == nil, took
+		p.rewriteOK, p.rewriteDuration = err == nil, took
 		p.rewrites++
 	} else {
-		p.ok, p.took = err == nil, took
+		p.ok, p.duration = err == nil, took
 		p.count++
 		if err == nil {
 			p.last, p.lastRevision = time.Now(), revision
@@ -116,15 +116,15 @@ func (p *saves) finish(revision uint64, err error) {
 }
 
 // flush writes everything applied so far to the store's files, and lets the log be shortened. It blocks.
-func (srv *Server) flush() error { return srv.saved(srv.replica.Snapshot) }
+func (srv *Server) flush() error { return srv.runSave(srv.replica.Snapshot) }
 
 // saveDump writes dbfilename, and then does what flush does. It blocks.
 func (srv *Server) saveDump() error {
-	return srv.saved(func() error { return errors.Join(srv.writeDump(), srv.replica.Snapshot()) })
+	return srv.runSave(func() error { return errors.Join(srv.writeDump(), srv.replica.Snapshot()) })
 }
 
-// saved runs a save that saves.start has allowed, and notes its result.
-func (srv *Server) saved(save func() error) error {
+// runSave runs a save that tryStart has allowed, and records its result.
+func (srv *Server) runSave(save func() error) error {
 	revision := srv.revision()
 	err := save()
 	srv.saves.finish(revision, err)
@@ -137,8 +137,8 @@ func (srv *Server) saved(save func() error) error {
 var errSaving = resp.Error("ERR Background save already in progress")
 
 func (srv *Server) save(s *clients.Session, _ [][]byte) resp.Value {
-	return s.Later(func() resp.Value {
-		if !srv.saves.start(false) {
+	return s.RunOnPool(func() resp.Value {
+		if !srv.saves.tryStart(false) {
 			return errSaving
 		}
 		if err := srv.saveDump(); err != nil {
@@ -152,7 +152,7 @@ func (srv *Server) bgSave(_ *clients.Session, args [][]byte) resp.Value {
 	if len(args) > 2 || len(args) == 2 && !argv.Is(args[1], "SCHEDULE") {
 		return argv.ErrSyntax
 	}
-	if !srv.saves.start(false) {
+	if !srv.saves.tryStart(false) {
 		return errSaving
 	}
 	srv.pool.Run(func() { srv.saveDump() })
@@ -160,7 +160,7 @@ func (srv *Server) bgSave(_ *clients.Session, args [][]byte) resp.Value {
 }
 
 func (srv *Server) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
-	if !srv.saves.start(true) {
+	if !srv.saves.tryStart(true) {
 		return resp.Error("ERR Background append only file rewriting already in progress")
 	}
 	srv.pool.Run(func() { srv.flush() })
@@ -171,8 +171,7 @@ func (srv *Server) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
 	return resp.Int(srv.saves.report().last.Unix())
 }
 
-// shutDown asks the process to end. The connection then closes without a reply. NOSAVE loses no data, since the
-// log has every write. NOW and FORCE have no effect: the server waits for no replicas, and ends even if a save fails.
+// shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no data, since the log has every write. NOW and FORCE have no effect: the server waits for no replicas, and exits even if a save fails.
 func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	var save, noSave, abort, other bool
 	for _, arg := range args[1:] {
@@ -199,6 +198,6 @@ func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	if srv.shutdown != nil {
 		srv.shutdown("SHUTDOWN")
 	}
-	s.Wait() // for ever
+	s.Suspend() // never finished
 	return resp.None
 }

@@ -24,13 +24,13 @@ import (
 
 // raftCommands show and change the group of nodes. Operators use them, and so do the nodes among themselves.
 func (srv *Server) raftCommands() []sessionCommand {
-	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f run) sessionCommand {
-		return declare.Grouped("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
+	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
+		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
 	}
-	return []sessionCommand{declare.Grouped("redoubt", declare.Node("RAFT", "", "A container for commands about the group of nodes.", "redoubt", command.AtLeast(2), 0, 0, nil,
+	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "A container for commands about the group of nodes.", "redoubt", command.AtLeast(2), 0, 0, nil,
 		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, srv.raftInfo),
 		one("MEMBERS", "", "Returns the members, and what this node last heard of each.", command.Exactly(2), declare.Anytime, srv.raftMembers),
-		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3), declare.Anytime, srv.raftFigures),
+		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3), declare.Anytime, srv.raftLoadHistory),
 		one("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.", command.Between(5, 6), 0, srv.raftAdd),
 		one("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, srv.raftPromote),
 		one("REMOVE", "node [FORCE]", "Removes a member for ever.", command.Between(3, 4), 0, srv.raftRemove),
@@ -86,13 +86,13 @@ func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	)
 }
 
-// raftMembers runs RAFT MEMBERS. For other nodes these fields come from the last hello, and are -1 if the node does not answer:
+// raftMembers runs RAFT MEMBERS. For other nodes these fields come from the last hello, and are -1 if the node is unreachable:
 //
 //	applied      the applied index
 //	heard-ms     the age of the hello
 //	disk-us      how long the node recently took to save a batch of entries; 0 if it has saved few
 //
-// silent-ms is for how long the node has not answered.
+// silent-ms is how long the node has been unreachable.
 func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 	leader := srv.replica.Leader()
 	text := resp.BulkString
@@ -101,8 +101,8 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 		applied, age, disk, silent := int64(-1), int64(-1), int64(-1), int64(0)
 		if m.Node == srv.replica.ID() {
 			applied, age, disk = int64(srv.replica.Applied()), 0, srv.replica.DiskTime().Microseconds()
-		} else if h, ok := srv.group.News(m.Node); ok {
-			applied, age, disk = int64(h.Applied), h.Age.Milliseconds(), h.Disk
+		} else if h, ok := srv.group.RecentStatus(m.Node); ok {
+			applied, age, disk = int64(h.Applied), h.Age.Milliseconds(), h.DiskMicros
 		} else {
 			silent = srv.group.Silence(m.Node).Milliseconds()
 		}
@@ -116,15 +116,15 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 	return resp.Array(list...)
 }
 
-// raftHello runs RAFT HELLO. It returns the identity and state of this node, and notes those of the node that asks.
+// raftHello runs RAFT HELLO. It returns the identity and state of this node, and records those of the caller.
 func (srv *Server) raftHello(_ *clients.Session, args [][]byte) resp.Value {
-	return srv.group.Answer(args[2:])
+	return srv.group.AnswerHello(args[2:])
 }
 
 var errNoMember = resp.Error("ERR no member has that id, client address or name")
 
-// changed returns the reply to a change of the membership that has ended with err.
-func changed(err error) resp.Value {
+// membershipReply returns the reply to a membership change whose result is err.
+func membershipReply(err error) resp.Value {
 	switch {
 	case err == nil:
 		return resp.OK()
@@ -137,7 +137,7 @@ func changed(err error) resp.Value {
 	case errors.Is(err, replica.ErrNotVoter):
 		return resp.Error("ERR that node is a learner and cannot lead: make it a voter with RAFT PROMOTE first")
 	case errors.Is(err, members.ErrNoQuorum):
-		return commit.Fault(err)
+		return commit.ErrorReply(err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return resp.Error("NOQUORUM no quorum of nodes agreed in time; look at RAFT MEMBERS before you ask again")
 	case errors.Is(err, replica.ErrNotMoved):
@@ -146,12 +146,12 @@ func changed(err error) resp.Value {
 	return resp.Error("ERR " + words.OneLine(err.Error()))
 }
 
-// changing runs a change of the membership on the pool, and then replies.
-func (srv *Server) changing(s *clients.Session, change func(ctx context.Context) error) resp.Value {
-	return s.Later(func() resp.Value {
+// changeMembership runs a change of the membership on the pool, and then replies.
+func (srv *Server) changeMembership(s *clients.Session, change func(ctx context.Context) error) resp.Value {
+	return s.RunOnPool(func() resp.Value {
 		ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
 		defer cancel()
-		return changed(change(ctx))
+		return membershipReply(change(ctx))
 	})
 }
 
@@ -164,7 +164,7 @@ func (srv *Server) raftAdd(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) > 5 {
 		m.Name = string(args[5])
 	}
-	return s.Later(func() resp.Value { return changed(srv.group.Add(m)) })
+	return s.RunOnPool(func() resp.Value { return membershipReply(srv.group.Add(m)) })
 }
 
 func (srv *Server) raftPromote(s *clients.Session, args [][]byte) resp.Value {
@@ -172,7 +172,7 @@ func (srv *Server) raftPromote(s *clients.Session, args [][]byte) resp.Value {
 	if !ok {
 		return errNoMember
 	}
-	return srv.changing(s, func(ctx context.Context) error { return srv.group.Promote(ctx, node) })
+	return srv.changeMembership(s, func(ctx context.Context) error { return srv.group.Promote(ctx, node) })
 }
 
 // raftRemove runs RAFT REMOVE. Without FORCE it refuses to remove a member if too few of the remaining voters answer to form a quorum.
@@ -185,14 +185,14 @@ func (srv *Server) raftRemove(s *clients.Session, args [][]byte) resp.Value {
 	case len(args) == 4 && !force:
 		return resp.Error("ERR syntax error")
 	}
-	switch there, voters := srv.group.VotersWithout(node); {
+	switch reachable, voters := srv.group.VotersWithout(node); {
 	case voters == 0:
-		return changed(replica.ErrLastVoter)
-	case !force && there < voters/2+1:
-		return resp.Error("ERR of the " + strconv.Itoa(voters) + " voters that would be left only " + strconv.Itoa(there) +
+		return membershipReply(replica.ErrLastVoter)
+	case !force && reachable < voters/2+1:
+		return resp.Error("ERR of the " + strconv.Itoa(voters) + " voters that would be left only " + strconv.Itoa(reachable) +
 			" answer: they could not write any more. Add FORCE if that is what you want")
 	}
-	return srv.changing(s, func(ctx context.Context) error { return srv.group.Remove(ctx, node) })
+	return srv.changeMembership(s, func(ctx context.Context) error { return srv.group.Remove(ctx, node) })
 }
 
 func (srv *Server) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
@@ -201,19 +201,19 @@ func (srv *Server) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
 		if !ok {
 			return errNoMember
 		}
-		return srv.changing(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, node) })
+		return srv.changeMembership(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, node) })
 	}
 	leader := srv.replica.Leader()
 	for _, voter := range srv.replica.Membership().Voters {
-		if _, ok := srv.group.News(voter); voter != leader.ID && (ok || voter == srv.replica.ID()) {
-			return srv.changing(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, voter) })
+		if _, ok := srv.group.RecentStatus(voter); voter != leader.ID && (ok || voter == srv.replica.ID()) {
+			return srv.changeMembership(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, voter) })
 		}
 	}
 	return resp.Error("ERR there is no other voter that answers")
 }
 
 func (srv *Server) raftSnapshot(s *clients.Session, _ [][]byte) resp.Value {
-	return s.Later(func() resp.Value { return changed(srv.replica.Snapshot()) })
+	return s.RunOnPool(func() resp.Value { return membershipReply(srv.replica.Snapshot()) })
 }
 
 // raftHash runs RAFT HASH revision part bits.
@@ -229,7 +229,7 @@ func (srv *Server) raftHash(s *clients.Session, args [][]byte) resp.Value {
 	if !part.Valid() {
 		return resp.Error("ERR there is no such part")
 	}
-	return s.Later(func() resp.Value {
+	return s.RunOnPool(func() resp.Value {
 		sum, err := srv.group.PartHash(numbers[0], part, nil)
 		if err != nil {
 			return command.ErrorReply(err)

@@ -12,44 +12,44 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// TestAddedAtAnothersAddress: a member is removed for a new node at its address only if it is surely gone from there.
+// TestAddedAtAnothersAddress: a member is removed for a new node at its address only if it is certainly gone from there.
 func TestAddedAtAnothersAddress(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	add := func(m sm.Member) string {
-		return c.Say("RAFT ADD " + members.FormatID(m.Node) + " " + m.Raft + " " + m.Client)
+		return c.Run("RAFT ADD " + members.FormatID(m.Node) + " " + m.Raft + " " + m.Client)
 	}
 	const reached = "is reached at that address"
 	for i, x := range []struct {
-		what   string
-		answer func(old, young uint64) []byte // of the listener there; nil is none
-		heard  bool                           // the old member has introduced itself lately
-		want   string
+		what      string
+		answer    func(old, added uint64) []byte // of the listener there; nil is none
+		sentHello bool                           // the old member has sent a hello recently
+		want      string
 	}{
-		{"full", says("-ERR max number of clients reached\r\n"), false, reached},
-		{"of another password", says("-NOAUTH Authentication required.\r\n"), false, reached},
-		{"paused", says(""), false, reached},
+		{"full", replying("-ERR max number of clients reached\r\n"), false, reached},
+		{"of another password", replying("-NOAUTH Authentication required.\r\n"), false, reached},
+		{"paused", replying(""), false, reached},
 		{"there", func(old, _ uint64) []byte { return helloOf(old) }, false, reached},
-		{"moved", func(_, young uint64) []byte { return helloOf(young) }, true, "was there a moment ago"},
+		{"moved", func(_, added uint64) []byte { return helloOf(added) }, true, "was there a moment ago"},
 		{"started again", nil, true, "was there a moment ago"},
-		{"replaced", func(_, young uint64) []byte { return helloOf(young) }, false, "OK"},
+		{"replaced", func(_, added uint64) []byte { return helloOf(added) }, false, "OK"},
 		{"gone", nil, false, "OK"},
 	} {
-		old, young := uint64(10+2*i), uint64(11+2*i)
+		old, added := uint64(10+2*i), uint64(11+2*i)
 		var answer []byte
 		if x.answer != nil {
-			answer = x.answer(old, young)
+			answer = x.answer(old, added)
 		}
-		m := sm.Member{Node: old, Raft: "127.0.0.1:1", Client: answering(t, answer)}
+		m := sm.Member{Node: old, Raft: "127.0.0.1:1", Client: startFixedReplyServer(t, answer)}
 		m.Raft = m.Client
 		if got := add(m); got != "OK" {
 			t.Fatalf("%s: the old member is added with %q", x.what, got)
 		}
-		if x.heard {
-			c.Say(fmt.Sprintf("RAFT HELLO %d %d %s %s", n.replica.Cluster(), old, m.Raft, m.Client))
+		if x.sentHello {
+			c.Run(fmt.Sprintf("RAFT HELLO %d %d %s %s", n.replica.Cluster(), old, m.Raft, m.Client))
 		}
-		m.Node = young
+		m.Node = added
 		got := add(m)
 		membership := n.replica.Membership()
 		if _, stays := membership.Role(old); !strings.Contains(got, x.want) || stays != (x.want != "OK") {
@@ -58,7 +58,7 @@ func TestAddedAtAnothersAddress(t *testing.T) {
 	}
 }
 
-func says(text string) func(_, _ uint64) []byte {
+func replying(text string) func(_, _ uint64) []byte {
 	return func(_, _ uint64) []byte { return []byte(text) }
 }
 
@@ -66,8 +66,8 @@ func helloOf(node uint64) []byte {
 	return (&members.Hello{State: "member", Node: node}).Value().Append(nil, resp.RESP2)
 }
 
-// answering is an address where everybody gets the same answer: none if it is empty, and no connection if it is nil.
-func answering(t *testing.T, answer []byte) string {
+// startFixedReplyServer returns an address that gives every client the same reply: none if answer is empty, and no connection if it is nil.
+func startFixedReplyServer(t *testing.T, answer []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,7 +92,7 @@ func answering(t *testing.T, answer []byte) string {
 	return l.Addr().String()
 }
 
-// answerEach gives the same answer to every request on a connection, but for the key of members, which it does not know.
+// answerEach gives the same reply to every request on a connection, except to a login with the members' key, which it does not know.
 func answerEach(c net.Conn, answer []byte) {
 	defer c.Close()
 	request := make([]byte, 4096)

@@ -51,7 +51,7 @@ func startRedis(t *testing.T) *testClient {
 	if err != nil {
 		t.Fatal(err)
 	}
-	redis, err := process.Start("redis-server --port {port} --dir {dir} --enable-debug-command yes --save ''", port, t.TempDir(), talk.Patience)
+	redis, err := process.Start("redis-server --port {port} --dir {dir} --enable-debug-command yes --save ''", port, t.TempDir(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestRepliesAreRedis(t *testing.T) {
 			}
 		}
 		for _, line := range sameAsRedis {
-			if want, got := real.Say(line), ours.Say(line); got != want {
+			if want, got := real.Run(line), ours.Run(line); got != want {
 				t.Errorf("RESP%d %s = %s, want %s", proto, line, got, want)
 			}
 		}
@@ -94,8 +94,8 @@ func TestDeclarationsAreRedis(t *testing.T) {
 	real, ours := startRedis(t), startNode(t).dial(t)
 	number := regexp.MustCompile(`(?m)^( *\d+[)#] ?)+`)
 	normal := func(c *testClient, name string) string {
-		lines := strings.Split(number.ReplaceAllString(c.Say("COMMAND INFO "+name), ""), "\n")
-		// Nothing is loaded while commands run, so nobody is told which command would mind.
+		lines := strings.Split(number.ReplaceAllString(c.Run("COMMAND INFO "+name), ""), "\n")
+		// Redoubt never loads data while commands run, so it does not report this flag.
 		lines = slices.DeleteFunc(lines, func(l string) bool { return l == "no_async_loading" })
 		if name == "wait" { // Redis 7.4 allows it in scripts, which leaves it without flags here
 			lines = slices.DeleteFunc(lines, func(l string) bool { return l == "noscript" || l == "(empty array)" })

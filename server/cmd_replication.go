@@ -19,17 +19,16 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// replicationCommands describe the group in the terms of Redis' replication. They do not set up replication among the nodes: REPLICAOF makes the whole
-// group follow a server of Redis.
+// replicationCommands describe the group in the terms of Redis' replication. They do not set up replication among the nodes: REPLICAOF makes the whole group replicate from a Redis server.
 func (srv *Server) replicationCommands() []sessionCommand {
 	replicaOf := declare.Node("REPLICAOF", "<host port | NO ONE>", "Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
 		declare.Operator|command.Stale, 0, srv.replicaOf)
 	slaveOf := replicaOf
 	slaveOf.Name, slaveOf.Since = "SLAVEOF", "1.0.0"
-	wait := declare.Grouped("generic", declare.Node("WAIT", "numreplicas timeout", "Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
+	wait := declare.WithGroup("generic", declare.Node("WAIT", "numreplicas timeout", "Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
 		0, acl.Connection, srv.waitReplicas))
-	waitAOF := declare.Grouped("generic", declare.Node("WAITAOF", "numlocal numreplicas timeout", "Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
-		command.Exactly(4), command.Blocking, acl.Connection, srv.waitDisks))
+	waitAOF := declare.WithGroup("generic", declare.Node("WAITAOF", "numlocal numreplicas timeout", "Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
+		command.Exactly(4), command.Blocking, acl.Connection, srv.waitAOF))
 	wait.Tips = []string{"request_policy:all_shards", "response_policy:agg_min"}
 	waitAOF.Tips = wait.Tips
 	return []sessionCommand{
@@ -43,14 +42,14 @@ func (srv *Server) waitReplicas(s *clients.Session, args [][]byte) resp.Value {
 	if _, ok := keyspace.ParseInt(args[1]); !ok {
 		return argv.ErrNotInteger
 	}
-	if wrong := wrongWait(args[2]); !wrong.IsNone() {
-		return wrong
+	if errReply := checkWaitTimeout(args[2]); !errReply.IsNone() {
+		return errReply
 	}
-	return resp.Int(int64(srv.holders(s.Peer().LastRev)))
+	return resp.Int(int64(srv.replicasWith(s.Peer().LastRev)))
 }
 
-// waitDisks runs WAITAOF, and replies at once as WAIT does. A node reports only writes that are on its disk, so it counts the same nodes as WAIT.
-func (srv *Server) waitDisks(s *clients.Session, args [][]byte) resp.Value {
+// waitAOF runs WAITAOF, and replies at once as WAIT does. A node reports only writes that are on its disk, so it counts the same nodes as WAIT.
+func (srv *Server) waitAOF(s *clients.Session, args [][]byte) resp.Value {
 	local, ok := keyspace.ParseInt(args[1])
 	switch {
 	case !ok:
@@ -61,14 +60,14 @@ func (srv *Server) waitDisks(s *clients.Session, args [][]byte) resp.Value {
 	if n, ok := keyspace.ParseInt(args[2]); !ok || n < 0 {
 		return resp.Error("ERR value is out of range, must be positive")
 	}
-	if wrong := wrongWait(args[3]); !wrong.IsNone() {
-		return wrong
+	if errReply := checkWaitTimeout(args[3]); !errReply.IsNone() {
+		return errReply
 	}
-	return resp.Array(resp.Int(1), resp.Int(int64(srv.holders(s.Peer().LastRev))))
+	return resp.Array(resp.Int(1), resp.Int(int64(srv.replicasWith(s.Peer().LastRev))))
 }
 
-// wrongWait returns the error for an invalid timeout in milliseconds, or None if the timeout is valid.
-func wrongWait(timeout []byte) resp.Value {
+// checkWaitTimeout returns the error for an invalid timeout in milliseconds, or None if the timeout is valid.
+func checkWaitTimeout(timeout []byte) resp.Value {
 	n, ok := keyspace.ParseInt(timeout)
 	switch {
 	case !ok:
@@ -79,32 +78,30 @@ func wrongWait(timeout []byte) resp.Value {
 	return resp.None
 }
 
-// holders returns how many other nodes are known to have all writes up to rev. This node has replied to these writes, so a
-// quorum has them. The result is the rest of that quorum, or more if more nodes have reported the revision.
-func (srv *Server) holders(rev uint64) int {
+// replicasWith returns how many other nodes are known to have all writes up to rev. This node has acknowledged these writes, so a quorum has them. The result is the rest of that quorum, or more if more nodes have reported the revision.
+func (srv *Server) replicasWith(rev uint64) int {
 	m := srv.replica.Membership()
 	quorum := len(m.Voters)/2 + 1
 	if slices.Contains(m.Voters, srv.replica.ID()) {
 		quorum-- // this node may belong to it
 	}
-	heard := 0
+	confirmed := 0
 	for _, node := range slices.Concat(m.Voters, m.Learners) {
-		if h, ok := srv.group.Last(node); ok && node != srv.replica.ID() && h.Revision >= rev {
-			heard++
+		if h, ok := srv.group.LastStatus(node); ok && node != srv.replica.ID() && h.Revision >= rev {
+			confirmed++
 		}
 	}
-	return max(quorum, heard)
+	return max(quorum, confirmed)
 }
 
-// link describes the group as this node sees it, in Redis' terms: the leader is the primary, and the other nodes are its
-// replicas, although each of them takes writes.
-type link struct {
-	leads    bool
-	up       bool // a leader is known
-	host     string
-	port     int
-	silent   time.Duration // since the leader last answered on its client port; negative: it never has
-	replicas []replicaLink // empty unless this node leads
+// replicationView describes the group as this node sees it, in Redis' terms: the leader is the primary, and the other nodes are its replicas, although each of them accepts writes.
+type replicationView struct {
+	isLeader         bool
+	leaderKnown      bool
+	host             string
+	port             int
+	sinceLastContact time.Duration // since the leader last answered on its client port; negative: it never has
+	replicas         []replicaLink // empty unless this node is the leader
 }
 
 type replicaLink struct {
@@ -115,24 +112,24 @@ type replicaLink struct {
 	lag     time.Duration
 }
 
-// link returns the state of the group, with the ports that a client can reach. secure says that it uses TLS.
-func (srv *Server) link(secure bool) (l link) {
+// replicationView returns the state of the group, with the ports that a client can reach. secure is true if the client uses TLS.
+func (srv *Server) replicationView(secure bool) (l replicationView) {
 	leader := srv.replica.Leader()
-	l.leads, l.up, l.silent = leader.Known && leader.Self, leader.Known, -1
+	l.isLeader, l.leaderKnown, l.sinceLastContact = leader.Known && leader.Self, leader.Known, -1
 	for _, m := range srv.group.Members() {
 		if m.Node == srv.replica.ID() {
 			continue
 		}
 		host, port := splitAddress(m.Client)
 		port = srv.clientPort(m.Node, port, secure)
-		h, told := srv.group.Last(m.Node)
+		h, known := srv.group.LastStatus(m.Node)
 		switch {
-		case l.leads:
-			l.replicas = append(l.replicas, replicaLink{host, port, told && h.Age < members.Fresh, h.Applied, h.Age})
+		case l.isLeader:
+			l.replicas = append(l.replicas, replicaLink{host, port, known && h.Age < members.StatusAgeMax, h.Applied, h.Age})
 		case leader.Known && m.Node == leader.ID:
 			l.host, l.port = host, port
-			if told {
-				l.silent = h.Age
+			if known {
+				l.sinceLastContact = h.Age
 			}
 		}
 	}
@@ -149,14 +146,14 @@ func splitAddress(address string) (host string, port int) {
 }
 
 func (srv *Server) role(s *clients.Session, _ [][]byte) resp.Value {
-	if v := srv.followerRole(); !v.IsNone() {
+	if v := srv.replicaGroupRole(); !v.IsNone() {
 		return v
 	}
-	l := srv.link(s.Peer().TLS)
+	l := srv.replicationView(s.Peer().TLS)
 	applied := resp.Int(int64(srv.replica.Applied()))
-	if !l.leads {
+	if !l.isLeader {
 		state := "connected"
-		if !l.up {
+		if !l.leaderKnown {
 			state = "connect"
 		}
 		return resp.Array(resp.BulkString("slave"), resp.BulkString(l.host), resp.Int(int64(l.port)), resp.BulkString(state), applied)
@@ -173,17 +170,17 @@ func (srv *Server) role(s *clients.Session, _ [][]byte) resp.Value {
 
 // infoReplication writes the leader and the followers in the fields of Redis. The section Raft has the state of Raft.
 func infoReplication(srv *Server, w *infoWriter) {
-	l := srv.link(w.secure)
-	if srv.machine.Follows() {
-		srv.infoFollower(w)
-	} else if l.leads {
+	l := srv.replicationView(w.overTLS)
+	if srv.machine.IsReplica() {
+		srv.infoReplicaGroup(w)
+	} else if l.isLeader {
 		w.field("role", "master")
 	} else {
 		w.field("role", "slave")
 		w.field("master_host", l.host)
 		w.field("master_port", l.port)
-		w.field("master_link_status", map[bool]string{true: "up", false: "down"}[l.up])
-		w.field("master_last_io_seconds_ago", seconds(l.silent))
+		w.field("master_link_status", map[bool]string{true: "up", false: "down"}[l.leaderKnown])
+		w.field("master_last_io_seconds_ago", seconds(l.sinceLastContact))
 		w.field("master_sync_in_progress", boolNumber(srv.machine.Space() == nil))
 		w.field("slave_read_repl_offset", srv.replica.Applied())
 		w.field("slave_repl_offset", srv.replica.Applied())
@@ -200,8 +197,8 @@ func infoReplication(srv *Server, w *infoWriter) {
 		w.field(fmt.Sprintf("slave%d", i), fmt.Sprintf("ip=%s,port=%d,state=%s,offset=%d,lag=%d", r.host, r.port, state, r.applied, seconds(r.lag)))
 	}
 	w.field("master_failover_state", "no-failover")
-	if f := srv.machine.Followed(); f.Phase == sm.FollowStream {
-		w.field("master_replid", f.History)
+	if f := srv.machine.ReplicationSource(); f.Phase == sm.ReplicationStreaming {
+		w.field("master_replid", f.ReplicationID)
 		w.field("master_replid2", strings.Repeat("0", 40))
 		w.field("master_repl_offset", f.Offset)
 	} else {

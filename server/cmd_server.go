@@ -12,11 +12,11 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// miscellany returns the commands that belong to no other file.
-func (srv *Server) miscellany() []sessionCommand {
+// miscCommands returns the commands that belong to no other file.
+func (srv *Server) miscCommands() []sessionCommand {
 	lolwut := declare.Node("LOLWUT", "[VERSION version]", "Displays the version.", "5.0.0", command.AtLeast(1), command.Fast|command.ReadFlag, 0, srv.lolwut)
 	return []sessionCommand{
-		declare.Hinted("nondeterministic_output", declare.Node("TIME", "", "Returns the server time.", "2.6.0", command.Exactly(1), declare.Anytime|command.Fast, 0, srv.serverTime)),
+		declare.WithTip("nondeterministic_output", declare.Node("TIME", "", "Returns the server time.", "2.6.0", command.Exactly(1), declare.Anytime|command.Fast, 0, srv.serverTime)),
 		lolwut,
 	}
 }
@@ -59,7 +59,7 @@ func moduleCommands() []sessionCommand {
 			"    Load a module library from <path>, while passing it module configurations and optional arguments.",
 			"UNLOAD <name>",
 			"    Unload a module."),
-		declare.Hinted("nondeterministic_output_order", declare.Costing("O(N) where N is the number of loaded modules.", list)),
+		declare.WithTip("nondeterministic_output_order", declare.WithComplexity("O(N) where N is the number of loaded modules.", list)),
 		refused("LOAD", "path [arg [arg ...]]", "Load a module", "4.0.0", command.AtLeast(3)),
 		refused("LOADEX", "path [CONFIG name value [CONFIG name value ...]] [ARGS arg [arg ...]]", "Load a module with extended parameters", "7.0.0", command.AtLeast(3)),
 		refused("UNLOAD", "name", "Unload a module", "4.0.0", command.Exactly(3)),

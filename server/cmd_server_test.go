@@ -27,7 +27,7 @@ func TestConfigSet(t *testing.T) {
 	w := n.wire(t)
 	w.Send("PING")
 	w.Want("- NOAUTH Authentication required.")
-	w.Send("EXEC") // Redis says of EXEC alone what became of the transaction
+	w.Send("EXEC") // Redis reports the outcome of the transaction only in the reply to EXEC
 	w.Want("- EXECABORT Transaction discarded because of: NOAUTH Authentication required.")
 }
 
@@ -54,7 +54,7 @@ func TestSlowlog(t *testing.T) {
 	c.Contains("MGET 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32 33", "33) (nil)")
 	c.Want("CONFIG SET masterauth secret requirepass \"\"", "OK")
 	c.Want("CONFIG SET slowlog-log-slower-than -1", "OK")
-	got := c.Say("SLOWLOG GET -1")
+	got := c.Run("SLOWLOG GET -1")
 	for _, want := range []string{
 		`"masterauth"\s+4\) "\(redacted\)"\s+5\) "requirepass"\s+6\) "\(redacted\)"`,
 		`31\) "30"\s+32\) "... \(3 more arguments\)"`,
@@ -96,7 +96,7 @@ func TestSaveAndDigest(t *testing.T) {
 	c.Want("DEBUG POPULATE 2500 k 10", "OK")
 	c.Want("GET k:1", "\"value:1\\x00\\x00\\x00\"")
 	c.Want("DBSIZE", "(integer) 2500")
-	full := c.Say("DEBUG DIGEST")
+	full := c.Run("DEBUG DIGEST")
 	for _, line := range []string{"SAVE", "DEBUG RELOAD", "DEBUG LOADAOF"} {
 		c.Want(line, "OK")
 	}
@@ -106,19 +106,19 @@ func TestSaveAndDigest(t *testing.T) {
 	c.Want("FLUSHALL", "OK")
 	c.Want("DEBUG DIGEST", strings.Repeat("0", 40))
 	c.Want("SET a 1", "OK")
-	one := c.Say("DEBUG DIGEST")
+	one := c.Run("DEBUG DIGEST")
 	c.Want("SET a 2", "OK")
-	if c.Say("DEBUG DIGEST") == one {
+	if c.Run("DEBUG DIGEST") == one {
 		t.Error("another value has the same digest")
 	}
 	c.Want("SET a 1", "OK")
 	c.Want("DEBUG DIGEST", one)
 	c.Want("EXPIRE a 100", "(integer) 1")
-	if c.Say("DEBUG DIGEST") == one {
+	if c.Run("DEBUG DIGEST") == one {
 		t.Error("a key with a deadline has the digest of one without")
 	}
 	c.Want("MOVE a 1", "(integer) 1")
-	if c.Say("DEBUG DIGEST") == one {
+	if c.Run("DEBUG DIGEST") == one {
 		t.Error("another database has the same digest")
 	}
 }
@@ -140,9 +140,9 @@ func TestDigestOfElements(t *testing.T) {
 	for _, lines := range []string{
 		"SADD k a b", "SADD k 1 2 3", "RPUSH k a b", "RPUSH k b a", "HSET k a b", "HSET k a c", "HSET k b a", "ZADD k 1 a", "ZADD k 2 a", "ZADD k 1 b",
 	} {
-		c.Say("DEL k")
-		c.Say(lines)
-		is := c.Say("DEBUG DIGEST")
+		c.Run("DEL k")
+		c.Run(lines)
+		is := c.Run("DEBUG DIGEST")
 		if other := seen[is]; other != "" {
 			t.Errorf("%s has the digest of %s", lines, other)
 		}
@@ -155,11 +155,11 @@ func TestDigestOfElements(t *testing.T) {
 	} {
 		var got [2]string
 		for i, some := range lines {
-			c.Say("DEL k")
+			c.Run("DEL k")
 			for _, line := range some {
-				c.Say(line)
+				c.Run(line)
 			}
-			got[i] = c.Say("DEBUG DIGEST-VALUE k")
+			got[i] = c.Run("DEBUG DIGEST-VALUE k")
 		}
 		if got[0] != got[1] {
 			t.Errorf("%q and %q have the digests %q", lines[0], lines[1], got)

@@ -13,8 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestCorruptNodeIsNamed changes the state of one of three nodes while it is down: one written row more, at a revision
-// that the others have made of something else.
+// TestCorruptNodeIsNamed changes the state of one of three nodes while it is down: it writes an extra row, at a revision that the others use for something else.
 func TestCorruptNodeIsNamed(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t)
@@ -24,7 +23,7 @@ func TestCorruptNodeIsNamed(t *testing.T) {
 	bad := nodes[2]
 	id := bad.replica.ID()
 	bad.Close()
-	changeBehind(t, filepath.Join(bad.dir, "data"))
+	commitOutsideLog(t, filepath.Join(bad.dir, "data"))
 	bad.open(t)
 	next := 0
 	talk.Until(t, "every node names the one that differs", func() bool {
@@ -63,8 +62,8 @@ func openThree(t *testing.T, options ...string) (nodes []*groupNode) {
 	return nodes
 }
 
-// changeBehind commits a change to a machine's store that is in no log.
-func changeBehind(t *testing.T, dir string) {
+// commitOutsideLog commits a change to a machine's store that is in no log.
+func commitOutsideLog(t *testing.T, dir string) {
 	t.Helper()
 	name, err := os.ReadFile(filepath.Join(dir, "CURRENT"))
 	if err != nil {

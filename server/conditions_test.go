@@ -9,8 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestFullDisks: a follower whose disk fills up says so early, to all members. These go on without it, until the voters that have room are no
-// quorum any more.
+// TestFullDisks: a follower whose disk fills up warns all members early. They continue without it, until the voters with free space are no longer a quorum.
 func TestFullDisks(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
@@ -33,7 +32,7 @@ func TestFullDisks(t *testing.T) {
 			t.Fatal(got)
 		}
 	}
-	reserve(full, free/4*3) // which is half as much again as there is, for LOWDISK
+	reserve(full, free/4*3) // so that the LOWDISK threshold is 1.5 times the free space
 	for _, n := range nodes {
 		talk.Until(t, "an early alarm", func() bool { return strings.Contains(alarms(n), "LOWDISK") })
 	}
@@ -71,7 +70,7 @@ func TestFullDisks(t *testing.T) {
 	}
 }
 
-// TestLostMember: a member that is gone is an alarm of the others, which the log names once; one that is there again ends it.
+// TestLostMember: a lost member raises an alarm on the others, which is logged once and clears when the member returns.
 func TestLostMember(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)

@@ -23,11 +23,11 @@ type consoleNode struct{ srv *Server }
 // consoleAddress is the address that CLIENT LIST shows for the console's connections.
 const consoleAddress = "console"
 
-// consoleLoginMax is how long the console waits for this node to take a login.
-const consoleLoginMax = 5 * time.Second
+// consoleLoginTimeout is how long the console waits for this node to accept a login.
+const consoleLoginTimeout = 5 * time.Second
 
-// keepLog copies the server's log to the journal, which the console shows. Without metrics-port there is no console.
-func (srv *Server) keepLog() {
+// captureLog copies the server's log to the journal, which the console shows. Without metrics-port there is no console.
+func (srv *Server) captureLog() {
 	if srv.conf.Int("metrics-port") != 0 {
 		srv.log = slog.New(srv.journal.Handler(srv.log.Handler()))
 	}
@@ -48,15 +48,15 @@ func (c consoleNode) Name() string {
 func (c consoleNode) State(ctx context.Context) string {
 	srv := c.srv
 	if srv.loading.Load() {
-		if srv.busyWithItself() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
+		if srv.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
 			return console.Loading
 		}
 		return console.Waiting
 	}
-	if why := srv.unready(); why != "" {
+	if why := srv.notReadyReason(); why != "" {
 		return why
 	}
-	return srv.unreadable(ctx)
+	return srv.readFailure(ctx)
 }
 
 // Dial connects to this server by a pipe inside the process, and logs in as the console's user.
@@ -65,8 +65,8 @@ func (c consoleNode) Dial() (*client.Conn, error) {
 	if srv.loading.Load() {
 		return nil, client.Refusal(members.LoadingReply.Text())
 	}
-	conn := client.Over(srv.clients.Dial(consoleAddress))
-	if _, err := conn.Do(consoleLoginMax, "AUTH", accounts.ConsoleUser, srv.users.ConsoleKey); err != nil {
+	conn := client.NewConn(srv.clients.Dial(consoleAddress))
+	if _, err := conn.Do(consoleLoginTimeout, "AUTH", accounts.ConsoleUser, srv.users.ConsoleKey); err != nil {
 		conn.Close()
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (c consoleNode) DialMember(ctx context.Context, address string) (*client.Co
 	return c.srv.group.Dial(ctx, address)
 }
 
-func (c consoleNode) When(revision uint64) int64 {
+func (c consoleNode) RevisionTime(revision uint64) int64 {
 	defer c.srv.machine.RUnlock()
 	if !c.srv.machine.RLock() {
 		return 0
@@ -95,12 +95,12 @@ func (c consoleNode) RevisionAt(second int64) uint64 {
 
 func (c consoleNode) Journal() []console.Line { return c.srv.journal.Newest() }
 
-func (c consoleNode) Become(conn *client.Conn, user string) error {
-	_, err := conn.Do(consoleLoginMax, "AUTH", accounts.ConsoleAs+user, c.srv.users.ConsoleKey)
+func (c consoleNode) SwitchUser(conn *client.Conn, user string) error {
+	_, err := conn.Do(consoleLoginTimeout, "AUTH", accounts.ConsoleAs+user, c.srv.users.ConsoleKey)
 	return err
 }
 
-// user returns the user of that name. One that does not exist is off.
+// user returns the user of that name, or a disabled user if there is none.
 func (c consoleNode) user(name string) *acl.User {
 	if a := c.srv.users.Find(name); a != nil {
 		if u := a.User(); u != nil {
@@ -110,9 +110,11 @@ func (c consoleNode) user(name string) *acl.User {
 	return &acl.User{}
 }
 
-func (c consoleNode) Admits(user, password string) bool { return c.user(user).Admits([]byte(password)) }
+func (c consoleNode) CheckPassword(user, password string) bool {
+	return c.user(user).Admits([]byte(password))
+}
 
-func (c consoleNode) Password(user string) string {
+func (c consoleNode) PasswordFingerprint(user string) string {
 	u := c.user(user)
 	switch {
 	case !u.On:
@@ -123,7 +125,7 @@ func (c consoleNode) Password(user string) string {
 	return "one of " + strings.Join(u.Passwords, " ")
 }
 
-func (c consoleNode) May(user, command string, keys ...string) bool {
+func (c consoleNode) MayRun(user, command string, keys ...string) bool {
 	a := c.srv.users.Find(user)
 	id, known := c.srv.users.Commands.ID(command)
 	if a == nil || !known {
@@ -141,8 +143,8 @@ func (c consoleNode) May(user, command string, keys ...string) bool {
 	return rights.Judge(id, args, uses).Missing == acl.Nothing
 }
 
-func (c consoleNode) WrongPassword(from string) {
-	c.srv.stats.WrongPasswords.Note(c.srv.log, from, c.srv.mono())
+func (c consoleNode) ReportWrongPassword(from string) {
+	c.srv.stats.WrongPasswords.Record(c.srv.log, from, c.srv.mono())
 }
 
 func (c consoleNode) Trusts(from string) bool {
@@ -155,11 +157,11 @@ func (c consoleNode) Hosts() []string {
 	return append(members.BoundHosts(view), view.String("cluster-announce-ip"))
 }
 
-// raftFigures runs RAFT FIGURES seconds. It returns the load that this node has noted over that time.
-func (srv *Server) raftFigures(_ *clients.Session, args [][]byte) resp.Value {
+// raftLoadHistory runs RAFT FIGURES seconds. It returns the load samples that this node recorded over that time.
+func (srv *Server) raftLoadHistory(_ *clients.Session, args [][]byte) resp.Value {
 	seconds, ok := argv.Uint(args[2])
 	if !ok {
 		return argv.ErrNotInteger
 	}
-	return srv.figures.Value(time.Duration(min(seconds, 1<<30)) * time.Second)
+	return srv.loadHistory.Value(time.Duration(min(seconds, 1<<30)) * time.Second)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestConsoleAsksThisNode goes the way of the page, from the password to the answers. The page itself is tested in test/console.
+// TestConsoleAsksThisNode sends the page's requests, beginning with the login. The page itself is tested in test/console.
 func TestConsoleAsksThisNode(t *testing.T) {
 	port, err := process.FreePort()
 	if err != nil {
@@ -48,33 +48,33 @@ func TestConsoleAsksThisNode(t *testing.T) {
 	talk.Until(t, "the console's connections end", func() bool { return n.clients.Count().Connected == 1 })
 }
 
-// TestTimesOfRevisionsOutliveARestart: the console would show no times of what was written before.
+// TestTimesOfRevisionsOutliveARestart: otherwise the console would show no times for earlier writes.
 func TestTimesOfRevisionsOutliveARestart(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir)
 	n.dial(t).Want("SET k v", "OK")
-	made := consoleNode{n.Server}.When(1)
+	made := consoleNode{n.Server}.RevisionTime(1)
 	if err := n.Close(); err != nil || made == 0 {
 		t.Fatalf("revision 1 was made in second %d: %v", made, err)
 	}
 	n = startNode(t, "--dir", dir)
 	n.dial(t).Want("SET k w", "OK")
 	node, last := consoleNode{n.Server}, n.revision()
-	if got := node.When(1); got != made || node.When(2) < made || node.When(last+1) != 0 || node.RevisionAt(made-1) != 0 || node.RevisionAt(made+100) != last {
-		t.Errorf("after a restart revision 1 was made in second %d and the next in %d, want %d; %d is the last of that time", got, node.When(2), made, node.RevisionAt(made+100))
+	if got := node.RevisionTime(1); got != made || node.RevisionTime(2) < made || node.RevisionTime(last+1) != 0 || node.RevisionAt(made-1) != 0 || node.RevisionAt(made+100) != last {
+		t.Errorf("after a restart revision 1 was made in second %d and the next in %d, want %d; %d is the last of that time", got, node.RevisionTime(2), made, node.RevisionAt(made+100))
 	}
 }
 
 // browserOf returns a function that asks a console as its page does, and returns the status and the answer.
-func browserOf(t *testing.T, address string) func(name, question string) string {
+func browserOf(t *testing.T, address string) func(name, request string) string {
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	client := http.Client{Jar: jar}
-	return func(name, question string) string {
+	return func(name, request string) string {
 		t.Helper()
-		r, err := http.NewRequestWithContext(t.Context(), "POST", address+name, strings.NewReader(question))
+		r, err := http.NewRequestWithContext(t.Context(), "POST", address+name, strings.NewReader(request))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func browserOf(t *testing.T, address string) func(name, question string) string 
 	}
 }
 
-func TestConsoleKeepsRights(t *testing.T) {
+func TestConsoleEnforcesPermissions(t *testing.T) {
 	port, err := process.FreePort()
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestConsoleKeepsRights(t *testing.T) {
 		"ACL SETUSER default resetkeys ~open:* -@admin", "ACL SETUSER shop on >s ~open:* %W~hidden:* +@read"} {
 		c.Want(command, "OK")
 	}
-	for _, step := range []struct{ rules, name, question, has, lacks string }{ // rules are given to shop first
+	for _, step := range []struct{ rules, name, request, has, lacks string }{ // rules are given to shop first
 		{"", "key", `{"key":"hidden:1"}`, "NOPERM", "hidden"},
 		{"", "login", `{"user":"boss","password":"b"}`, "200", "error"},
 		{"", "value", `{"key":"hidden:1"}`, "hidden-value", "error"},
@@ -130,7 +130,7 @@ func TestConsoleKeepsRights(t *testing.T) {
 		{"", "login", `{"user":"shop","password":"s"}`, "403", "true"},
 	} {
 		c.Want("ACL SETUSER shop "+step.rules, "OK")
-		if got := ask(step.name, step.question); !strings.Contains(got, step.has) || strings.Contains(got, step.lacks) {
+		if got := ask(step.name, step.request); !strings.Contains(got, step.has) || strings.Contains(got, step.lacks) {
 			t.Errorf("%+v: %.1000s", step, got)
 		}
 	}

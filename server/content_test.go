@@ -16,12 +16,12 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// leading is the node that leads.
-func leading(t *testing.T, nodes []*groupNode) (leader *groupNode) {
+// leaderOf returns the leader.
+func leaderOf(t *testing.T, nodes []*groupNode) (leader *groupNode) {
 	t.Helper()
 	talk.Until(t, "somebody leads", func() bool {
 		for _, n := range nodes {
-			if n.leads() {
+			if n.isLeader() {
 				leader = n
 			}
 		}
@@ -47,7 +47,7 @@ func fillAll(t *testing.T, n *groupNode) {
 	n.do(t, "DEBUG POPULATE 3000 many")
 }
 
-// awaitPasses returns when the leader has compared everything some times more.
+// awaitPasses returns when the leader has completed that many more comparisons of all content.
 func awaitPasses(t *testing.T, n *groupNode, more uint64, meanwhile func()) {
 	t.Helper()
 	before := n.group.ContentPasses()
@@ -57,8 +57,8 @@ func awaitPasses(t *testing.T, n *groupNode, more uint64, meanwhile func()) {
 	})
 }
 
-// TestEqualContentIsNoNews: nobody is named while clients write, a member is away, or another leads.
-func TestEqualContentIsNoNews(t *testing.T) {
+// TestEqualContentRaisesNoAlarm: no member is reported while clients write, a member is down, or the leader changes.
+func TestEqualContentRaisesNoAlarm(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t, "--content-check-period", "500")
 	fillAll(t, nodes[0])
@@ -68,11 +68,11 @@ func TestEqualContentIsNoNews(t *testing.T) {
 		nodes[i%3].do(t, "HSET h1 f "+strconv.Itoa(i))
 		nodes[i%3].do(t, "SET s"+strconv.Itoa(i%30)+" "+strconv.Itoa(i)+" PX 20")
 	}
-	awaitPasses(t, leading(t, nodes), 1, write)
+	awaitPasses(t, leaderOf(t, nodes), 1, write)
 	if r := nodes[0].do(t, "RAFT TRANSFER"); r.Err() != nil {
 		t.Fatal(r.Text)
 	}
-	awaitPasses(t, leading(t, nodes), 1, write)
+	awaitPasses(t, leaderOf(t, nodes), 1, write)
 	for _, n := range nodes {
 		if alarms := n.machine.Alarms(); len(alarms) > 0 {
 			t.Errorf("alarms %v", alarms)
@@ -80,12 +80,12 @@ func TestEqualContentIsNoNews(t *testing.T) {
 	}
 }
 
-// TestRotIsFound changes a byte that a node has in memory or on disk, behind its back. The chain hashes, of what was written, stay equal.
+// TestRotIsFound corrupts a byte in a node's memory or on its disk. The chain hashes, which cover what was written, stay equal.
 func TestRotIsFound(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		what  string
-		leads bool // the node whose byte it is
+		leads bool // the corrupted node is the leader
 		rot   func(t *testing.T, n *groupNode)
 	}{
 		{"a value", false, inMemory(func(s *mvcc.Store, ks mvcc.Keyspace) []byte {
@@ -107,7 +107,7 @@ func TestRotIsFound(t *testing.T) {
 		t.Run(c.what, func(t *testing.T) {
 			nodes := openThree(t, "--content-check-period", "500")
 			fillAll(t, nodes[0])
-			leader := leading(t, nodes)
+			leader := leaderOf(t, nodes)
 			bad := nodes[slices.IndexFunc(nodes, func(n *groupNode) bool { return (n == leader) == c.leads })]
 			c.rot(t, bad)
 			talk.Until(t, "every node names the one that differs", func() bool {
@@ -123,7 +123,7 @@ func TestRotIsFound(t *testing.T) {
 	}
 }
 
-// inMemory turns a bit of what it finds there.
+// inMemory flips a bit of the bytes that find returns.
 func inMemory(find func(s *mvcc.Store, ks mvcc.Keyspace) []byte) func(t *testing.T, n *groupNode) {
 	return func(_ *testing.T, n *groupNode) {
 		n.machine.RLock()

@@ -11,7 +11,7 @@ import (
 // This file has the node's part of etcd's Defragment.
 
 const (
-	defragPoll = 10 * time.Millisecond
+	defragPollInterval = 10 * time.Millisecond
 
 	// garbageWaitMax bounds the wait for compaction to finish, which it may never do on a busy node.
 	garbageWaitMax = 30 * time.Second
@@ -27,57 +27,56 @@ func (srv *Server) compactionMax(compacted uint64) uint64 {
 	if !srv.writer.Guard.Refusal().IsNone() {
 		return limit
 	}
-	if held := srv.exports.held(); held != 0 {
-		limit = held
+	if pinned := srv.exports.oldestPinned(); pinned != 0 {
+		limit = pinned
 	}
-	if held, ok := srv.followedAnywhere(compacted); ok {
-		limit = min(limit, held)
+	if pinned, ok := srv.groupCompactionLimit(compacted); ok {
+		limit = min(limit, pinned)
 	}
 	return limit
 }
 
-// freeDiskNow frees the disk space of what is compacted. Once begun, the work continues even if ctx
-// ends, since etcdctl waits only five seconds by default.
-func (c *chores) freeDiskNow(ctx context.Context) error {
+// freeDiskNow frees the disk space of compacted data. Once begun, the work continues even if ctx is cancelled, since etcdctl waits only five seconds by default.
+func (c *maintenance) freeDiskNow(ctx context.Context) error {
 	result := make(chan error, 1)
-	for requests := c.defrags; ; requests = nil {
+	for requests := c.defragRequests; ; requests = nil {
 		select {
 		case requests <- result:
 		case err := <-result:
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-c.ended:
-			return errEnding
+		case <-c.stopping:
+			return errShuttingDown
 		}
 	}
 }
 
-// serveDefrags serves freeDiskNow, one request at a time, until the chores end.
-func (c *chores) serveDefrags() {
+// serveDefrags serves freeDiskNow, one request at a time, until maintenance stops.
+func (c *maintenance) serveDefrags() {
 	for {
 		select {
-		case result := <-c.defrags:
+		case result := <-c.defragRequests:
 			result <- c.defragment()
-		case <-c.ended:
+		case <-c.stopping:
 			return
 		}
 	}
 }
 
-func (c *chores) defragment() error {
+func (c *maintenance) defragment() error {
 	srv := c.srv
-	if err := c.poll(garbageWaitMax, func() bool { return srv.freed().garbage == 0 }); err != nil {
+	if err := c.poll(garbageWaitMax, func() bool { return srv.reclaimState().garbage == 0 }); err != nil {
 		return err
 	}
 	// The batch that removed the last garbage may still be open. One more step is applied after it.
 	if err := srv.group.Await(commit.CompactStep(1)...); err != nil {
 		return err
 	}
-	if err := c.poll(math.MaxInt64, func() bool { return !c.giving.Swap(true) }); err != nil {
+	if err := c.poll(math.MaxInt64, func() bool { return !c.releasing.Swap(true) }); err != nil {
 		return err
 	}
-	defer c.giving.Store(false)
+	defer c.releasing.Store(false)
 	if err := c.freeDisk(); err != nil {
 		return err
 	}
@@ -87,13 +86,13 @@ func (c *chores) defragment() error {
 	})
 }
 
-// poll waits until a condition holds or a time has passed. It fails only when the chores end.
-func (c *chores) poll(limit time.Duration, holds func() bool) error {
-	for began := time.Now(); !holds() && time.Since(began) < limit; {
+// poll waits until a condition is true or limit has passed. It fails only when maintenance stops.
+func (c *maintenance) poll(limit time.Duration, condition func() bool) error {
+	for began := time.Now(); !condition() && time.Since(began) < limit; {
 		select {
-		case <-time.After(defragPoll):
-		case <-c.ended:
-			return errEnding
+		case <-time.After(defragPollInterval):
+		case <-c.stopping:
+			return errShuttingDown
 		}
 	}
 	return nil

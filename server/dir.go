@@ -18,7 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// openDir makes and locks the data directory, and checks that this version may open it. Each error says what to do.
+// openDir creates and locks the data directory, and checks that this version may open it. Each error says what to do.
 func (srv *Server) openDir(dir string) error {
 	if err := srv.checkEtcdData(dir); err != nil {
 		return err
@@ -27,7 +27,7 @@ func (srv *Server) openDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = diskspace.GiveUpBallast(dir, srv.log)
+	err = diskspace.ReleaseBallast(dir, srv.log)
 	if err == nil {
 		err = datadir.Check(dir)
 	}
@@ -37,7 +37,7 @@ func (srv *Server) openDir(dir string) error {
 	if err == nil {
 		var undone bool
 		if undone, err = datadir.UndoImport(dir); undone {
-			srv.log.Warn("The import of a redis-server's data was interrupted, and begins anew")
+			srv.log.Warn("The import of a redis-server's data was interrupted, and starts again")
 		}
 	}
 	if err == nil {
@@ -47,10 +47,10 @@ func (srv *Server) openDir(dir string) error {
 		lock.Close()
 		return err
 	}
-	if err := datadir.Close(dir); err != nil {
-		srv.log.Warn("Other users of this machine may be able to read the data: permissions could not be taken back", "err", words.OneLine(err.Error()))
+	if err := datadir.RestrictPermissions(dir); err != nil {
+		srv.log.Warn("Other users of this machine may be able to read the data: permissions could not be restricted", "err", words.OneLine(err.Error()))
 	}
-	srv.lock = lock
+	srv.dirLock = lock
 	return nil
 }
 
@@ -60,7 +60,7 @@ func (srv *Server) openDir(dir string) error {
 func (srv *Server) checkEtcdData(dir string) error {
 	const advice = "copy the keys from the running etcd with etcdctl make-mirror"
 	found := datadir.FindEtcd(dir)
-	if slices.Contains(found, dir) && !datadir.Holds(dir) {
+	if slices.Contains(found, dir) && !datadir.HasData(dir) {
 		return fmt.Errorf("data directory %s holds the data of an etcd, which this server cannot read; name another directory with --dir, and %s",
 			dir, advice)
 	}
@@ -70,34 +70,31 @@ func (srv *Server) checkEtcdData(dir string) error {
 	return nil
 }
 
-// checkDir ends the process when its data directory has been removed or moved. The open files could still be written to for a while, but a restart
-// would not find them, so acknowledged writes would be lost.
+// checkDir exits the process if its data directory has been removed or moved. The open files could still be written to for a while, but a restart would not find them, so acknowledged writes would be lost.
 func (srv *Server) checkDir() {
 	dir := srv.conf.String("dir")
-	if !datadir.Held(dir, srv.lock) {
+	if !datadir.StillLocked(dir, srv.dirLock) {
 		srv.fatal("the data directory " + dir + " is not there any more, and what is acknowledged must be on disk")
 	}
 }
 
-// damaged returns the function that the store calls when it finds damaged data. The function notes the damage, so that the next start refuses this
-// directory, and ends the node, so that clients go to other members. It does so even while the store is being opened, since the error that opening
-// returns would say less.
-func (srv *Server) damaged(dir string) func(path string, err error) {
+// damageHandler returns the function that the store calls when it finds damaged data. The function records the damage, so that the next startup refuses this directory, and exits the process, so that clients go to other members. It does so even while the store is being opened, since the error that opening returns has less detail.
+func (srv *Server) damageHandler(dir string) func(path string, err error) {
 	var first sync.Once
 	return func(path string, err error) {
 		first.Do(func() {
 			what, _, _ := strings.Cut(err.Error(), "\n")
 			reason := "bytes of " + path + " are not those that were written: " + what
-			if err := datadir.NoteDamage(dir, reason); err != nil {
-				srv.log.Error("that the data are damaged could not be noted, so the next start does not know it", "err", err)
+			if err := datadir.MarkDamaged(dir, reason); err != nil {
+				srv.log.Error("could not record that the data is damaged, so the next startup will not know it", "err", err)
 			}
 			srv.fatal(reason + "; " + datadir.DamageAdvice(dir))
 		})
 	}
 }
 
-// adviseOpen returns an error of opening the data directory with advice for the operator, on one line.
-func adviseOpen(dir string, err error) error {
+// withOpenAdvice returns an error of opening the data directory with advice for the operator, on one line.
+func withOpenAdvice(dir string, err error) error {
 	var data *fromredis.ErrData
 	if errors.As(err, &data) {
 		return data
@@ -115,7 +112,7 @@ func adviseOpen(dir string, err error) error {
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM), errors.Is(err, unix.EROFS):
 		return fmt.Errorf("%s; check owner and permissions of all that is in %s", text, dir)
 	case errors.Is(err, unix.ENOSPC):
-		return fmt.Errorf("%s; the disk is full: free %d MB and start again, nothing acknowledged is lost", text, diskspace.StartNeeds>>20)
+		return fmt.Errorf("%s; the disk is full: free %d MB and start again, nothing acknowledged is lost", text, diskspace.StartupBytes>>20)
 	case errors.As(err, &network), strings.Contains(text, "restore"):
 		return errors.New(text)
 	}

@@ -10,7 +10,7 @@ import (
 
 var rewriteDocs = flag.Bool("rewrite", false, "write docs/commands.md anew")
 
-// TestCommandsPage holds docs/commands.md to the table of commands.
+// TestCommandsPage compares docs/commands.md with the table of commands.
 func TestCommandsPage(t *testing.T) {
 	const file = "../docs/commands.md"
 	want := command.Markdown(startNode(t).clients.Table())

@@ -13,20 +13,20 @@ import (
 func (srv *Server) openEtcd() error {
 	o := etcd.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Machine: srv.machine, Replica: srv.replica, Writer: srv.writer, Group: srv.group,
-		Users: srv.users, Memory: srv.memory, Paused: srv.clients.Paused, HoldsDatabase: srv.clients.HoldsDatabase,
-		CompactionMax: srv.compactionMax, FreeDisk: srv.chores.freeDiskNow,
-		Others: func() int64 { return int64(srv.clients.Count().Connected) },
-		Answered: func() {
+		Users: srv.users, Memory: srv.memoryLimit, Paused: srv.clients.Paused, DatabaseLocked: srv.clients.IsDatabaseLocked,
+		CompactionMax: srv.compactionMax, FreeDisk: srv.maintenance.freeDiskNow,
+		RedisClients: func() int64 { return int64(srv.clients.Count().Connected) },
+		CountCall: func() {
 			srv.stats.Commands.Add(1)
 			srv.stats.Reads.Add(1)
 		},
 	}
 	if srv.conf.Int("etcd-port") == 0 {
-		etcd.Withdraw(o)
+		etcd.RemoveStaleURLs(o)
 		return nil
 	}
 	if etcdHasTLS(srv.conf.View()) {
-		o.TLS = srv.secure.Config
+		o.TLS = srv.clientTLS.Config
 	}
 	return etcd.Open(o, srv.etcd.Store)
 }
@@ -37,8 +37,8 @@ func (srv *Server) prepareEtcd() error {
 	if !etcdHasTLS(view) {
 		return nil
 	}
-	err := srv.secure.Prepare(view)
-	srv.secure.Use()
+	err := srv.clientTLS.Prepare(view)
+	srv.clientTLS.Use()
 	return err
 }
 
@@ -51,48 +51,47 @@ func (srv *Server) etcdConnections() (n int64) {
 	return n
 }
 
-// tellEtcd is called when entries or a snapshot were applied.
-func (srv *Server) tellEtcd() {
+// notifyEtcd is called when entries or a snapshot were applied.
+func (srv *Server) notifyEtcd() {
 	if s := srv.etcd.Load(); s != nil {
 		s.Applied()
 	}
 }
 
-// heldHere returns the revision up to which compaction may go without a loss for this node's clients of either kind, and for groups that
-// follow it. ok is false if none sets a limit.
-func (srv *Server) heldHere(compacted uint64) (rev uint64, ok bool) {
-	hold := func(held uint64, some bool) {
-		if some && (!ok || held < rev) {
-			rev, ok = held, true
+// localCompactionLimit returns the revision up to which history can be compacted without a loss for this node's Redis and etcd clients, and for replica groups that read from it. ok is false if none of them sets a limit.
+func (srv *Server) localCompactionLimit(compacted uint64) (rev uint64, ok bool) {
+	lowerTo := func(pinned uint64, isSet bool) {
+		if isSet && (!ok || pinned < rev) {
+			rev, ok = pinned, true
 		}
 	}
-	hold(srv.clients.Changes().Held(compacted))
-	hold(srv.intake.Held(compacted))
-	moving := srv.shards.Held() // a shard that copies slots reads the changes too
-	hold(max(moving, compacted), moving != math.MaxUint64)
+	lowerTo(srv.clients.Changes().RetainedRevision(compacted))
+	lowerTo(srv.importer.CompactionLimit(compacted))
+	moving := srv.shards.RetainedRevision() // a shard that copies slots reads the changes too
+	lowerTo(max(moving, compacted), moving != math.MaxUint64)
 	if s := srv.etcd.Load(); s != nil {
-		hold(s.Held(compacted))
+		lowerTo(s.CompactionLimit(compacted))
 	}
 	return rev, ok
 }
 
-// toldHeld returns the result of heldHere as it is sent to other members: see watch.Log.Told.
-func (srv *Server) toldHeld() uint64 {
+// advertisedCompactionLimit returns localCompactionLimit in the form that is sent to other members: see watch.Feed.AnnouncedRetention.
+func (srv *Server) advertisedCompactionLimit() uint64 {
 	changes := srv.clients.Changes()
-	if _, followed := srv.intake.Held(0); !followed && srv.etcd.Load() == nil && srv.shards.Held() == math.MaxUint64 {
-		return changes.Told()
+	if _, hasReplicas := srv.importer.CompactionLimit(0); !hasReplicas && srv.etcd.Load() == nil && srv.shards.RetainedRevision() == math.MaxUint64 {
+		return changes.AnnouncedRetention()
 	}
 	_, compacted := changes.Revisions()
-	if rev, ok := srv.heldHere(compacted); ok {
+	if rev, ok := srv.localCompactionLimit(compacted); ok {
 		return rev + 1
 	}
 	return 0
 }
 
-func (srv *Server) collectEtcd(say func(name, help string, kind prometheus.ValueType, v float64)) {
+func (srv *Server) collectEtcd(emit func(name, help string, kind prometheus.ValueType, v float64)) {
 	if s := srv.etcd.Load(); s != nil {
 		connections, watches := s.Count()
-		say("redoubt_etcd_connections", "Connections to etcd-port that are open.", gauge, float64(connections))
-		say("redoubt_etcd_watches", "Watches of etcd's clients.", gauge, float64(watches))
+		emit("redoubt_etcd_connections", "Connections to etcd-port that are open.", gauge, float64(connections))
+		emit("redoubt_etcd_watches", "Watches of etcd's clients.", gauge, float64(watches))
 	}
 }

@@ -29,14 +29,14 @@ func infoNumber(t *testing.T, info, name string) int64 {
 	return n
 }
 
-// bounded is what maxmemory is compared with, as Redis reckons it.
-func (c *testClient) bounded() int64 {
+// countedMemory returns the memory that is compared with maxmemory, computed as for Redis.
+func (c *testClient) countedMemory() int64 {
 	c.T.Helper()
-	info := c.Say("INFO memory")
+	info := c.Run("INFO memory")
 	return infoNumber(c.T, info, "used_memory") - infoNumber(c.T, info, "mem_not_counted_for_evict")
 }
 
-// flood is what clients of a flood saw.
+// flood collects the replies to a flood of writes.
 type flood struct {
 	verb   string // SET if there is none
 	mu     sync.Mutex
@@ -119,8 +119,7 @@ const (
 	floodBytes  = 80 << 20
 )
 
-// TestFloodStaysInBounds sends up to three times of maxmemory as fast as it goes. What counts must stay near the bound all
-// the time, not only at the end.
+// TestFloodStaysInBounds writes up to three times maxmemory as fast as possible. The counted memory must stay near the limit all the time, not only at the end.
 func TestFloodStaysInBounds(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -148,12 +147,12 @@ func TestFloodStaysInBounds(t *testing.T) {
 			if c.valueLen != 1000 || c.policy != "allkeys-lru" {
 				total /= 2
 			}
-			f.run(t, n.addr, 20, 16, c.valueLen, total, c.suffix, func() { top = max(top, watch.bounded()) })
+			f.run(t, n.addr, 20, 16, c.valueLen, total, c.suffix, func() { top = max(top, watch.countedMemory()) })
 			if len(f.others) > 0 || (f.oom > 0) != c.oom {
 				t.Errorf("%d times -OOM, %d other errors %.1q", f.oom, len(f.others), f.others)
 			}
-			end, evicted := watch.bounded(), watch.Field("stats", "evicted_keys")
-			t.Logf("top %d, end %d, evicted %d, keys %s", top, end, evicted, watch.Say("DBSIZE"))
+			end, evicted := watch.countedMemory(), watch.Field("stats", "evicted_keys")
+			t.Logf("top %d, end %d, evicted %d, keys %s", top, end, evicted, watch.Run("DBSIZE"))
 			if limit := int64(floodMemory + floodMemory/10); top > limit {
 				t.Errorf("%d bytes at the top, more than %d", top, limit)
 			}
@@ -167,8 +166,7 @@ func TestFloodStaysInBounds(t *testing.T) {
 	}
 }
 
-// TestFloodOfCollections: what evicted and flushed keys with many elements leave behind goes as fast as others come. It is no reason to evict, nor to refuse
-// a write.
+// TestFloodOfCollections: the garbage of evicted and flushed collections is freed as fast as new ones arrive. It causes neither evictions nor refused writes.
 func TestFloodOfCollections(t *testing.T) {
 	t.Parallel()
 	const limit, depth = 10 << 20, 300
@@ -187,7 +185,7 @@ func TestFloodOfCollections(t *testing.T) {
 		if err := f.client(n.addr, round, depth, depth, fields); err != nil {
 			t.Fatal(err)
 		}
-		if top = max(top, watch.bounded()); top > limit*3/2 {
+		if top = max(top, watch.countedMemory()); top > limit*3/2 {
 			t.Fatalf("%d bytes after round %d, where maxmemory is %d", top, round, limit)
 		}
 	}
@@ -197,21 +195,20 @@ func TestFloodOfCollections(t *testing.T) {
 	}
 }
 
-// fill writes keys until what counts is near a bound that many bytes away, sets it, and returns how many.
+// fill sets maxmemory to that many bytes above the counted memory, writes keys until it is nearly reached, and returns their number.
 func (c *testClient) fill(policy, suffix string, bytes int64) (keys int) {
 	c.T.Helper()
-	limit := c.bounded() + bytes
-	c.Say("CONFIG SET maxmemory-policy " + policy + " maxmemory " + strconv.FormatInt(limit, 10))
-	for ; keys%16 != 0 || c.bounded()+4096 < limit; keys++ {
-		if got := c.Say(fmt.Sprintf("SET key:%d x%s", keys, suffix)); got != "OK" {
+	limit := c.countedMemory() + bytes
+	c.Run("CONFIG SET maxmemory-policy " + policy + " maxmemory " + strconv.FormatInt(limit, 10))
+	for ; keys%16 != 0 || c.countedMemory()+4096 < limit; keys++ {
+		if got := c.Run(fmt.Sprintf("SET key:%d x%s", keys, suffix)); got != "OK" {
 			c.T.Fatalf("%s: SET of key %d below the bound = %s", policy, keys, got)
 		}
 	}
 	return keys
 }
 
-// TestBoundOfSmallKeys is what Redis' suite asks in unit/maxmemory: with as many keys again, of a byte each, the bound
-// is kept; keys without a deadline go only if the policy says so.
+// TestBoundOfSmallKeys follows unit/maxmemory of Redis' suite: the limit holds after as many one-byte keys again, and keys without a deadline are evicted only if the policy allows it.
 func TestBoundOfSmallKeys(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []string{"allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"} {
@@ -226,12 +223,12 @@ func TestBoundOfSmallKeys(t *testing.T) {
 				t.Fatalf("%s: %d keys are 40 KiB", policy, n)
 			}
 			for i := range n {
-				if got := c.Say(fmt.Sprintf("SET again:%d x EX 10000", i)); got != "OK" {
+				if got := c.Run(fmt.Sprintf("SET again:%d x EX 10000", i)); got != "OK" {
 					t.Fatalf("%s: %s", policy, got)
 				}
 			}
-			limit, _ := strconv.ParseInt(strings.Fields(strings.ReplaceAll(c.Say("CONFIG GET maxmemory"), `"`, ""))[3], 10, 64)
-			if used := c.bounded(); used > limit+4096 {
+			limit, _ := strconv.ParseInt(strings.Fields(strings.ReplaceAll(c.Run("CONFIG GET maxmemory"), `"`, ""))[3], 10, 64)
+			if used := c.countedMemory(); used > limit+4096 {
 				t.Errorf("%s: %d bytes after as many keys again, more than %d", policy, used, limit)
 			}
 			if evicted := c.Field("stats", "evicted_keys"); evicted == 0 {
@@ -244,7 +241,7 @@ func TestBoundOfSmallKeys(t *testing.T) {
 			n = c.fill(policy, "", 40<<10)
 			refused := 0
 			for i := range n {
-				if c.Say(fmt.Sprintf("SET again:%d x", i)) == "(error) OOM command not allowed when used memory > 'maxmemory'." {
+				if c.Run(fmt.Sprintf("SET again:%d x", i)) == "(error) OOM command not allowed when used memory > 'maxmemory'." {
 					refused++
 				}
 			}
@@ -255,7 +252,7 @@ func TestBoundOfSmallKeys(t *testing.T) {
 	}
 }
 
-// A lower bound is reached without a write, and MULTI is held against the bound as a whole.
+// A lowered limit is reached without a write, and a transaction is checked against the limit as a whole.
 func TestLowerBound(t *testing.T) {
 	t.Parallel()
 	c := startNode(t, "--maxmemory-policy", "allkeys-lru").dial(t)
@@ -266,20 +263,20 @@ func TestLowerBound(t *testing.T) {
 		}
 		c.Want(line, "OK")
 	}
-	half := c.bounded() / 2
-	c.Say("CONFIG SET maxmemory " + strconv.FormatInt(half, 10))
-	deadline := time.Now().Add(talk.Patience)
-	for c.bounded() > half+half/100 {
+	half := c.countedMemory() / 2
+	c.Run("CONFIG SET maxmemory " + strconv.FormatInt(half, 10))
+	deadline := time.Now().Add(talk.Timeout)
+	for c.countedMemory() > half+half/100 {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d bytes are kept, more than %d", c.bounded(), half)
+			t.Fatalf("%d bytes are kept, more than %d", c.countedMemory(), half)
 		}
 	}
-	if n, err := strconv.Atoi(strings.TrimPrefix(c.Say("DBSIZE"), "(integer) ")); err != nil || n < 800 || n > 1100 {
+	if n, err := strconv.Atoi(strings.TrimPrefix(c.Run("DBSIZE"), "(integer) ")); err != nil || n < 800 || n > 1100 {
 		t.Errorf("half of the memory keeps %d of 2000 keys (%v)", n, err)
 	}
-	c.Say("CONFIG SET maxmemory-policy volatile-lru")
-	c.Say("CONFIG SET maxmemory 1")
-	left := strings.Trim(c.Say("RANDOMKEY"), `"`) // all are equally old by a clock of seconds, so any may be gone
+	c.Run("CONFIG SET maxmemory-policy volatile-lru")
+	c.Run("CONFIG SET maxmemory 1")
+	left := strings.Trim(c.Run("RANDOMKEY"), `"`) // all are equally old by a clock of seconds, so any may be gone
 	for _, line := range []struct{ line, want string }{
 		{"SET a b", "(error) OOM command not allowed when used memory > 'maxmemory'."},
 		{"DEL " + left, "(integer) 1"},
@@ -291,7 +288,7 @@ func TestLowerBound(t *testing.T) {
 		{"SET a b", "QUEUED"},
 		{"EXEC", "1) OK"},
 	} {
-		if got := c.Say(line.line); got != line.want {
+		if got := c.Run(line.line); got != line.want {
 			t.Errorf("%s = %s, want %s", line.line, got, line.want)
 		}
 	}
@@ -308,9 +305,9 @@ func TestObjectByPolicy(t *testing.T) {
 		"SET fresh v", "OBJECT FREQ fresh", "GET fresh", "OBJECT FREQ fresh", "APPEND fresh w", "OBJECT FREQ fresh", "OBJECT ENCODING fresh", "OBJECT FREQ fresh",
 		"DEL fresh", "SET fresh v", "OBJECT FREQ fresh", "TOUCH fresh", "OBJECT FREQ fresh", "EXPIRE fresh 100", "OBJECT FREQ fresh",
 	} {
-		want, got := real.Say(line), ours.Say(line)
+		want, got := real.Run(line), ours.Run(line)
 		if strings.HasPrefix(line, "OBJECT IDLETIME") && strings.HasPrefix(want, "(integer) ") && strings.HasPrefix(got, "(integer) ") {
-			continue // seconds since the SET, which were not the same ones
+			continue // seconds since the SET, which differ between the servers
 		}
 		if got != want {
 			t.Errorf("%s = %s, want %s", line, got, want)
@@ -334,13 +331,13 @@ func TestNoTouch(t *testing.T) {
 		{"CLIENT NO-TOUCH OFF", "7"},
 		{"GET k", "8"},
 	} {
-		c.Say(step.line)
-		if got := c.Say("OBJECT FREQ k"); got != "(integer) "+step.uses {
+		c.Run(step.line)
+		if got := c.Run("OBJECT FREQ k"); got != "(integer) "+step.uses {
 			t.Errorf("after %s the key has %s uses, want %s", step.line, got, step.uses)
 		}
 	}
 	w := n.wire(t)
-	for _, command := range []string{"CLIENT NO-TOUCH ON", "SET other v", "GET k"} { // which rides behind the write
+	for _, command := range []string{"CLIENT NO-TOUCH ON", "SET other v", "GET k"} { // which runs in the write's batch
 		w.Append(strings.Fields(command)...)
 	}
 	if err := w.Flush(); err != nil {
@@ -354,8 +351,7 @@ func TestNoTouch(t *testing.T) {
 	c.Want("OBJECT FREQ k", "(integer) 8")
 }
 
-// TestHistoryUnderMaxmemory overwrites one key until its past alone would fill maxmemory: no write is refused, and history is
-// compacted although its own limits are far.
+// TestHistoryUnderMaxmemory overwrites one key until its old versions alone would fill maxmemory. No write is refused, and history is compacted although it is far below its own limits.
 func TestHistoryUnderMaxmemory(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--maxmemory", "2mb", "--maxmemory-policy", "noeviction")
@@ -374,15 +370,15 @@ func TestHistoryUnderMaxmemory(t *testing.T) {
 			}
 		}
 	}
-	c, deadline := n.dial(t), time.Now().Add(talk.Patience)
-	for strings.Contains(c.Say("AT 2 GET key"), `"1"`) {
+	c, deadline := n.dial(t), time.Now().Add(talk.Timeout)
+	for strings.Contains(c.Run("AT 2 GET key"), `"1"`) {
 		if time.Now().After(deadline) {
 			t.Fatal("nothing of history is compacted")
 		}
 	}
 }
 
-// TestHistoryWithoutLimits: 0 sets no limit, and keeps the past.
+// TestHistoryWithoutLimits: 0 sets no limit, and retains all history.
 func TestHistoryWithoutLimits(t *testing.T) {
 	n := startNode(t, "--history-max-age", "0", "--history-max-changes", "0", "--history-max-bytes", "0")
 	c := n.dial(t)
@@ -391,7 +387,7 @@ func TestHistoryWithoutLimits(t *testing.T) {
 	}
 	before := n.machine.Space().Store.Revision()
 	for range 3 { // what housekeeping does each second
-		n.chores.round()
+		n.maintenance.runHousekeeping()
 	}
 	c.Want("SET key last", "OK")
 	c.Want("AT "+strconv.FormatUint(before-20, 10)+" GET key", `"29"`)

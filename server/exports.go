@@ -21,61 +21,58 @@ import (
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
-// SYNC sends a client all data as an RDB file. The obvious ways are to write the data to the socket directly, or to generate it twice, first for its
-// length. In both, a slow client would hold the revision for as long as it reads, and with it all versions that are superseded meanwhile. So the
-// server first writes the data to an unnamed file under dir, as fast as the disk allows. Then it knows the length, and sends the file. A slow client
-// now holds nothing but disk space. Redis does the same for replicas without diskless replication.
+// SYNC sends a client all data as an RDB file. The obvious ways are to write the data to the socket directly, or to generate it twice, first for its length. In both, a slow client would pin the revision for as long as it reads, and with it all versions that are superseded meanwhile. So the server first writes the data to an unlinked file under dir, as fast as the disk allows. Then it knows the length, and sends the file. A slow client now occupies only disk space. Redis does the same for replicas without diskless replication.
 
 // Limits of exports.
 const (
-	exportsMax     = 4              // exports at a time
-	exportTries    = 3              // attempts to write the file, if compaction passes its revision each time
-	exportSync     = 4 << 20        // bytes between two flushes to the disk; small ones do not delay the flushes of the log for long
-	exportSpare    = 2 * exportSync // bytes that must be free on the disk beyond free-space-reserve
-	exportPrefix   = "export-"      // of the temporary file's name
-	exportHoldsMax = 2              // while an export is written, history may hold this many times its usual number of changes
+	exportsMax          = 4                   // exports at a time
+	exportAttemptsMax   = 3                   // attempts to write the file, if compaction passes its revision each time
+	exportSyncBytes     = 4 << 20             // between two syncs; small ones do not delay the syncs of the Raft log for long
+	exportFreeBytesMin  = 2 * exportSyncBytes // bytes that must be free on the disk beyond free-space-reserve
+	exportPrefix        = "export-"           // of the temporary file's name
+	exportHistoryFactor = 2                   // while an export is written, history may hold this many times its usual number of changes
 )
 
 // Errors of exports.
 var (
-	errTooManyExports = fmt.Errorf("%d copies are being made or sent already", exportsMax)
-	errExportSpace    = errors.New("free disk space is at free-space-reserve: there is no room to make the copy in")
-	errExportGone     = errors.New("the client has gone")
-	errNoExportQuorum = errors.New("there is no quorum")
+	errTooManyExports  = fmt.Errorf("%d copies are being made or sent already", exportsMax)
+	errExportSpace     = errors.New("free disk space is at free-space-reserve: there is no room to make the copy in")
+	errExportCancelled = errors.New("the client has gone")
+	errNoExportQuorum  = errors.New("there is no quorum")
 )
 
 // exports lists the exports under way.
 type exports struct {
-	mu    sync.Mutex
-	list  map[*export]struct{}
-	ended bool           // no export may begin any more
-	done  sync.WaitGroup // counts the exports in list
+	mu      sync.Mutex
+	active  map[*export]struct{}
+	stopped bool           // no export may begin any more
+	done    sync.WaitGroup // counts the active exports
 
 }
 
 // export is a copy of all data, for a client or for writeDump.
 type export struct {
 	rev  uint64        // the revision being written; 0 before and after that. Guarded by exports.mu
-	stop chan struct{} // closed by end
+	stop chan struct{} // closed by cancel
 	once sync.Once
 }
 
-// end makes the export stop soon. Any goroutine may call it, more than once.
-func (x *export) end() { x.once.Do(func() { close(x.stop) }) }
+// cancel makes the export stop soon. Any goroutine may call it, more than once.
+func (x *export) cancel() { x.once.Do(func() { close(x.stop) }) }
 
-// add lists an export. The caller must call remove when the export has ended.
+// add registers an export. The caller must call remove when the export is done.
 func (l *exports) add(x *export) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.ended:
-		return errEnding
-	case len(l.list) == exportsMax:
+	case l.stopped:
+		return errShuttingDown
+	case len(l.active) == exportsMax:
 		return errTooManyExports
-	case l.list == nil:
-		l.list = map[*export]struct{}{}
+	case l.active == nil:
+		l.active = map[*export]struct{}{}
 	}
-	l.list[x] = struct{}{}
+	l.active[x] = struct{}{}
 	l.done.Add(1)
 	return nil
 }
@@ -83,22 +80,22 @@ func (l *exports) add(x *export) error {
 func (l *exports) remove(x *export) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.list, x)
+	delete(l.active, x)
 	l.done.Done()
 }
 
-// hold notes the revision that an export is writing, or 0 once the file is written.
-func (l *exports) hold(x *export, rev uint64) {
+// pin records the revision that an export is writing, or 0 once the file is written.
+func (l *exports) pin(x *export, rev uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x.rev = rev
 }
 
-// held returns the earliest revision that an export is writing, or 0 if there is none.
-func (l *exports) held() (rev uint64) {
+// oldestPinned returns the earliest revision that an export is writing, or 0 if there is none.
+func (l *exports) oldestPinned() (rev uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for x := range l.list {
+	for x := range l.active {
 		if x.rev != 0 && (rev == 0 || x.rev < rev) {
 			rev = x.rev
 		}
@@ -106,13 +103,13 @@ func (l *exports) held() (rev uint64) {
 	return rev
 }
 
-// end makes all exports stop soon, and lets no new ones begin. wait returns when all have ended.
-func (l *exports) end() {
+// stop cancels all exports and refuses new ones. wait returns when all are done.
+func (l *exports) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ended = true
-	for x := range l.list {
-		x.end()
+	l.stopped = true
+	for x := range l.active {
+		x.cancel()
 	}
 }
 
@@ -124,12 +121,12 @@ func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) 
 	if err := srv.exports.add(x); err != nil {
 		return nil, resp.Error("ERR " + err.Error())
 	}
-	defer context.AfterFunc(ctx, x.end)()
+	defer context.AfterFunc(ctx, x.cancel)()
 	srv.log.Info("A client asks for a copy of all data", "client", to.ID, "addr", to.Remote)
 	srv.stats.Copies.Add(1)
-	file, err := x.make(srv, to, noKeys)
+	file, err := x.create(srv, to, noKeys)
 	if err == nil {
-		return listedFile{file, func() { srv.exports.remove(x) }}, resp.None
+		return exportedFile{file, func() { srv.exports.remove(x) }}, resp.None
 	}
 	srv.exports.remove(x)
 	srv.log.Warn("no copy was made for SYNC", "client", to.ID, "err", err)
@@ -139,41 +136,40 @@ func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) 
 	return nil, resp.Error("ERR " + words.OneLine(err.Error()))
 }
 
-// listedFile is the file of an export, which counts as under way until the file is closed.
-type listedFile struct {
+// exportedFile is the file of an export, which counts as active until the file is closed.
+type exportedFile struct {
 	*os.File
-	unlist func()
+	release func()
 }
 
-func (f listedFile) Close() error {
-	defer f.unlist()
+func (f exportedFile) Close() error {
+	defer f.release()
 	return f.File.Close()
 }
 
-func (x *export) make(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
-	srv.pool.Heavy(true)
-	defer srv.pool.Heavy(false)
+func (x *export) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
+	srv.pool.OnHeavyWork(true)
+	defer srv.pool.OnHeavyWork(false)
 	if !to.Stale {
 		if err := x.awaitReadIndex(srv); err != nil {
 			return nil, err
 		}
 	}
-	defer srv.exports.hold(x, 0)
-	return tryExport(func(fields bool) (*os.File, error) {
-		return x.tryMake(srv, to.ID, keyspace.ExportOptions{Fields: fields, NoKeys: noKeys})
+	defer srv.exports.pin(x, 0)
+	return retryExport(func(fields bool) (*os.File, error) {
+		return x.createOnce(srv, to.ID, keyspace.ExportOptions{FieldDeadlines: fields, NoKeys: noKeys})
 	})
 }
 
-// tryExport calls try until it succeeds or fails for good. It tries again, up to exportTries times, if compaction passed the revision. It also tries again, with
-// fields set, if the data needs the newer format that can hold deadlines of hash fields.
-func tryExport(try func(fields bool) (*os.File, error)) (*os.File, error) {
+// retryExport calls attempt until it succeeds or fails permanently. It retries, up to exportAttemptsMax attempts, if compaction passed the revision. It also retries, with fields set, if the data needs the newer format that can store deadlines of hash fields.
+func retryExport(attempt func(fields bool) (*os.File, error)) (*os.File, error) {
 	fields := false
-	for tries := 1; ; tries++ {
-		file, err := try(fields)
+	for attempts := 1; ; attempts++ {
+		file, err := attempt(fields)
 		switch {
 		case errors.Is(err, keyspace.ErrFieldDeadlines) && !fields:
-			fields, tries = true, tries-1
-		case err == nil || tries == exportTries || !errors.Is(err, mvcc.ErrCompacted):
+			fields, attempts = true, attempts-1
+		case err == nil || attempts == exportAttemptsMax || !errors.Is(err, mvcc.ErrCompacted):
 			return file, err
 		}
 	}
@@ -190,11 +186,11 @@ func (x *export) awaitReadIndex(srv *Server) error {
 		}
 		return nil
 	case <-x.stop:
-		return errExportGone
+		return errExportCancelled
 	}
 }
 
-func (x *export) tryMake(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
+func (x *export) createOnce(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
 	file, err := os.CreateTemp(srv.conf.String("dir"), exportPrefix)
 	if err != nil {
 		return nil, err
@@ -208,7 +204,7 @@ func (x *export) tryMake(srv *Server, client uint64, o keyspace.ExportOptions) (
 		return nil, err
 	}
 	began := time.Now()
-	to := &exportFile{srv: srv, File: file}
+	to := &exportWriter{srv: srv, File: file}
 	if err := x.write(srv, to, o); err != nil {
 		return nil, err
 	}
@@ -217,14 +213,14 @@ func (x *export) tryMake(srv *Server, client uint64, o keyspace.ExportOptions) (
 }
 
 // write writes all data as of one revision to a file.
-func (x *export) write(srv *Server, to *exportFile, o keyspace.ExportOptions) error {
+func (x *export) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	now, used := time.Now().Unix(), srv.memoryUsed().Total
 	o.Aux = func(rev uint64) []string {
 		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10), "used-mem", strconv.FormatInt(used, 10),
 			"aof-base", "0", "redoubt-ver", srv.version, "redoubt-revision", strconv.FormatUint(rev, 10)}
 	}
 	started := func(rev uint64) {
-		srv.exports.hold(x, rev)
+		srv.exports.pin(x, rev)
 		srv.writer.Pin(rev)
 	}
 	if err := srv.machine.Export(to, o, started, x.stop); err != nil {
@@ -234,23 +230,23 @@ func (x *export) write(srv *Server, to *exportFile, o keyspace.ExportOptions) er
 	return nil
 }
 
-// exportFile is a file that does not hinder the log. It flushes often, and its writes fail before the disk space that the log needs is used up.
-type exportFile struct {
+// exportWriter writes a file without delaying the Raft log. It syncs often, and its writes fail before the disk space that the log needs is used up.
+type exportWriter struct {
 	*os.File
-	srv   *Server
-	bytes int64
-	dirty int // bytes written since the last flush
+	srv      *Server
+	bytes    int64
+	unsynced int // bytes written since the last sync
 }
 
-func (f *exportFile) Write(b []byte) (int, error) {
+func (f *exportWriter) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
 	f.bytes += int64(n)
-	if f.dirty += n; err != nil || f.dirty < exportSync {
+	if f.unsynced += n; err != nil || f.unsynced < exportSyncBytes {
 		return n, err
 	}
-	f.dirty = 0
+	f.unsynced = 0
 	free, err := diskspace.Free(f.srv.conf.String("dir"))
-	if err == nil && free < f.srv.conf.Bytes("free-space-reserve")+exportSpare {
+	if err == nil && free < f.srv.conf.Bytes("free-space-reserve")+exportFreeBytesMin {
 		err = errExportSpace
 	}
 	return n, errors.Join(err, f.File.Sync())
@@ -263,17 +259,17 @@ func (srv *Server) writeDump() error {
 		return err
 	}
 	defer srv.exports.remove(x)
-	srv.pool.Heavy(true)
-	defer srv.pool.Heavy(false)
+	srv.pool.OnHeavyWork(true)
+	defer srv.pool.OnHeavyWork(false)
 	began, dir := time.Now(), srv.conf.String("dir")
 	var bytes int64
-	file, err := tryExport(func(fields bool) (*os.File, error) {
+	file, err := retryExport(func(fields bool) (*os.File, error) {
 		file, err := os.CreateTemp(dir, exportPrefix)
 		if err != nil {
 			return nil, err
 		}
-		to := &exportFile{srv: srv, File: file}
-		if err := x.write(srv, to, keyspace.ExportOptions{Fields: fields}); err != nil {
+		to := &exportWriter{srv: srv, File: file}
+		if err := x.write(srv, to, keyspace.ExportOptions{FieldDeadlines: fields}); err != nil {
 			return nil, errors.Join(err, file.Close(), os.Remove(file.Name()))
 		}
 		bytes = to.bytes

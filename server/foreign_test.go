@@ -14,21 +14,20 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestWipedFirstNode starts the first member of a group again, with an empty directory and the command that once formed the group. It must not take what
-// the others never get, and they must say that it is not theirs any more.
+// TestWipedFirstNode restarts the first member of a group with an empty directory and the command that formed the group. It must not accept writes that the others never get, and they must report that it is no longer a member.
 func TestWipedFirstNode(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
 	first := nodes[0]
 	first.Close()
-	talk.Until(t, "another leader", func() bool { return nodes[1].leads() || nodes[2].leads() })
+	talk.Until(t, "another leader", func() bool { return nodes[1].isLeader() || nodes[2].isLeader() })
 	id := first.replica.ID()
 	talk.Until(t, "a member that misses it", func() bool { return nodes[1].group.Silence(id) > 2*time.Second })
-	first.dir, first.waits = t.TempDir(), time.Second // more than in the program, as the machine may be busy
+	first.dir, first.recognition = t.TempDir(), time.Second // more than in the program, as the machine may be busy
 	began := time.Now()
 	first.open(t)
-	if took := time.Since(began); took < first.waits {
-		t.Errorf("a node that forms a cluster serves after %s, want %s", took, first.waits)
+	if took := time.Since(began); took < first.recognition {
+		t.Errorf("a node that forms a cluster serves after %s, want %s", took, first.recognition)
 	}
 	if got := first.do(t, "SET k v").String(); !strings.Contains(got, "READONLY members of another cluster take this node for one of theirs") {
 		t.Errorf("the first write is answered %s", got)
@@ -56,8 +55,7 @@ func TestWipedFirstNode(t *testing.T) {
 	talk.Until(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
 }
 
-// TestClaimAtFirstMoment: a member of another cluster reaches a new node as soon as its port is open. Its word must count, though the node may
-// not have applied any entry yet.
+// TestClaimAtFirstMoment: a member of another group reaches a new node as soon as its port is open. The claim must count, although the node may not have applied any entry yet.
 func TestClaimAtFirstMoment(t *testing.T) {
 	t.Parallel()
 	for range 4 {
@@ -66,9 +64,9 @@ func TestClaimAtFirstMoment(t *testing.T) {
 			defer close(opened)
 			n.open(t)
 		}()
-		c, err := wire.Dial(n.addr(), talk.Patience)
-		for end := time.Now().Add(talk.Patience); err != nil && time.Now().Before(end); {
-			c, err = wire.Dial(n.addr(), talk.Patience)
+		c, err := wire.Dial(n.addr(), talk.Timeout)
+		for end := time.Now().Add(talk.Timeout); err != nil && time.Now().Before(end); {
+			c, err = wire.Dial(n.addr(), talk.Timeout)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -113,7 +111,7 @@ func TestInitialClusterByOtherNames(t *testing.T) {
 	}
 }
 
-// TestLivezAtOnce asks a node that waits for others, and has nothing open yet, whether it lives.
+// TestLivezAtOnce sends /livez to a node that waits for other members and has opened nothing yet.
 func TestLivezAtOnce(t *testing.T) {
 	t.Parallel()
 	port, err := process.FreePort()

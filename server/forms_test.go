@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// readingForms are commands that may write, as they do not, with their replies on what formKeys makes.
+// readingForms are the read-only forms of commands that may write, with their replies on the keys of formKeys.
 var readingForms = []struct{ line, name, want string }{
 	{"SORT l DESC", "sort", "1) \"3\"\n2) \"2\"\n3) \"1\""},
 	{"GEORADIUS g 0 0 1 km WITHDIST", "georadius", "1) 1) \"here\"\n   2) \"0.0003\""},
@@ -16,7 +16,7 @@ var readingForms = []struct{ line, name, want string }{
 	{"PFCOUNT hll", "pfcount", "(integer) 3"},
 }
 
-// storingForms are the same commands as they write.
+// storingForms are the writing forms of the same commands.
 var storingForms = []struct{ line, want string }{
 	{"SORT l STORE to", "(integer) 3"},
 	{"GEORADIUS g 0 0 1 km STOREDIST to", "(integer) 1"},
@@ -32,7 +32,7 @@ func formKeys(c *testClient) {
 	c.Want("PFADD hll a b c", "(integer) 1")
 }
 
-// position is where the log and the revisions are.
+// position returns the applied index and the revision.
 func (n *testNode) position() (applied, revision uint64) {
 	n.machine.RLock()
 	defer n.machine.RUnlock()
@@ -40,12 +40,12 @@ func (n *testNode) position() (applied, revision uint64) {
 	return store.Applied(), store.Revision()
 }
 
-// TestReadingForms: a command that may write and does not is a linearizable read: no entry, no revision, a past, a count.
+// TestReadingForms: the read-only form of a command is a linearizable read. It makes no entry and no revision, works with AT, and is counted.
 func TestReadingForms(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	formKeys(c)
-	then := c.Say("REVISION")[len("(integer) "):]
+	then := c.Run("REVISION")[len("(integer) "):]
 	applied, revision := n.position()
 	for _, f := range readingForms {
 		before := c.Field("stats", "keyspace_hits")
@@ -53,7 +53,7 @@ func TestReadingForms(t *testing.T) {
 		if hits := c.Field("stats", "keyspace_hits") - before; hits != 1 {
 			t.Errorf("%s: %d hits, want 1", f.line, hits)
 		}
-		if got := c.Say("INFO commandstats"); strings.Count(got, "cmdstat_"+f.name+":") != 1 || !strings.Contains(got, "cmdstat_"+f.name+":calls=1,") {
+		if got := c.Run("INFO commandstats"); strings.Count(got, "cmdstat_"+f.name+":") != 1 || !strings.Contains(got, "cmdstat_"+f.name+":calls=1,") {
 			t.Errorf("after %s: %s", f.line, got)
 		}
 	}
@@ -73,7 +73,7 @@ func TestReadingForms(t *testing.T) {
 	}
 }
 
-// TestReadingFormsInOrder: behind a write of their connection, and in a transaction, they see what is before them.
+// TestReadingFormsInOrder: after a write on their connection, and in a transaction, they see the earlier writes.
 func TestReadingFormsInOrder(t *testing.T) {
 	n := startNode(t)
 	w := n.wire(t)
@@ -102,7 +102,7 @@ func TestReadingFormsInOrder(t *testing.T) {
 	}
 }
 
-// TestReadingFormsWithoutMemory: what needs none is served although there is none.
+// TestReadingFormsWithoutMemory: they are served even when memory is full.
 func TestReadingFormsWithoutMemory(t *testing.T) {
 	c := startNode(t, "--maxmemory-policy", "volatile-lru").dial(t)
 	formKeys(c)
@@ -119,30 +119,30 @@ func TestReadingFormsWithoutMemory(t *testing.T) {
 	for _, f := range readingForms {
 		c.Want(f.line, "QUEUED")
 	}
-	if got := c.Say("EXEC"); strings.Contains(got, "OOM") || !strings.HasPrefix(got, "1) 1) \"3\"") {
+	if got := c.Run("EXEC"); strings.Contains(got, "OOM") || !strings.HasPrefix(got, "1) 1) \"3\"") {
 		t.Errorf("EXEC = %s", got)
 	}
 }
 
-// TestFormsRenamed: rename-command gives both forms the other name, and the log the true one.
+// TestFormsRenamed: rename-command renames both forms, and the log has the original name.
 func TestFormsRenamed(t *testing.T) {
 	c := startNode(t, "--rename-command", "sort", "arrange").dial(t)
 	formKeys(c)
 	for i, line := range []string{"ARRANGE l DESC", "ARRANGE l STORE to", "AT 1 ARRANGE l DESC"} {
-		if got := c.Say(line); strings.Contains(got, "ERR") {
+		if got := c.Run(line); strings.Contains(got, "ERR") {
 			t.Errorf("%d: %s = %s", i, line, got)
 		}
 	}
 	c.Want("MULTI", "OK")
 	c.Want("ARRANGE l DESC", "QUEUED")
 	c.Want("EXEC", "1) "+strings.ReplaceAll(readingForms[0].want, "\n", "\n   "))
-	if got := c.Say("INFO commandstats"); strings.Count(got, "cmdstat_sort:") != 1 {
+	if got := c.Run("INFO commandstats"); strings.Count(got, "cmdstat_sort:") != 1 {
 		t.Errorf("INFO commandstats = %s", strconv.Quote(got))
 	}
 }
 
-// TestLeasesHaveNoPast: AT does not answer with the leases of today.
-func TestLeasesHaveNoPast(t *testing.T) {
+// TestLeasesHaveNoHistory: AT does not answer with the current leases.
+func TestLeasesHaveNoHistory(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("LEASE GRANT 1000000 ID 7", "(integer) 7")
 	c.Want("SET a 1 LEASE 7", "OK")

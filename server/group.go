@@ -14,33 +14,32 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// removedGrace is the time between a node's removal from the cluster and the end of its process. In this time a client that asked for the removal
-// gets its reply.
+// removedGrace is the time between a node's removal from the group and the exit of its process. It lets the client that requested the removal get its reply.
 const removedGrace = 300 * time.Millisecond
 
-// newGroup returns the cluster group, and gives package members the functions of the server that it needs.
+// newGroup returns this node's members.Group, with the server functions that it needs.
 func (srv *Server) newGroup(dir string) *members.Group {
 	return members.New(members.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Dir: dir, Run: srv.runID, Semantics: srv.knows, Memory: srv.memory,
-		Submit:   func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
-		Await:    func(request ...[]byte) error { return srv.writer.Await(0, request...) },
-		Ready:    srv.isReady,
-		Loading:  srv.loading.Load,
-		User:     accounts.MembersUser,
-		Key:      srv.users.MembersKey,
-		Listen:   srv.listenForMembers,
-		Admits:   srv.users.Admits,
-		Faults:   srv.faults,
-		Followed: srv.toldHeld,
-		Asked: func() {
-			srv.writer.Guard.MostFull.Store(!srv.group.QuorumHasRoom())
-			srv.leadSentinels()
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Dir: dir, Run: srv.runID, Semantics: srv.newestSemantics, Memory: srv.memoryLimit,
+		Submit:              func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
+		Await:               func(request ...[]byte) error { return srv.writer.Await(0, request...) },
+		Ready:               srv.logReplayed,
+		Loading:             srv.loading.Load,
+		User:                accounts.MembersUser,
+		Key:                 srv.users.MembersKey,
+		Listen:              srv.listenForMembers,
+		Authenticate:        srv.users.Admits,
+		LocalAlarms:         srv.localAlarms,
+		FeedCompactionLimit: srv.advertisedCompactionLimit,
+		OnRound: func() {
+			srv.writer.Guard.QuorumDiskFull.Store(!srv.group.QuorumHasDiskSpace())
+			srv.notifySentinels()
 			srv.reviewUsers()
 		},
 	})
 }
 
-// listenForMembers opens the port for questions of other members. The port is open before the node can serve clients.
+// listenForMembers opens the client port for requests of other members, before the node can serve clients.
 func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 	view := srv.conf.View()
 	var secure *tls.Config
@@ -64,14 +63,14 @@ func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 	return list, nil
 }
 
-// placeMembers takes over the addresses of the members from the log. The goroutine that applies calls it.
-func (srv *Server) placeMembers(list []sm.Member) {
-	srv.group.Place(list)
-	srv.group.Look()
+// onMembers adopts the members' addresses from the log. The apply goroutine calls it.
+func (srv *Server) onMembers(list []sm.Member) {
+	srv.group.SetAddresses(list)
+	srv.group.RequestRound()
 }
 
-// leads reports whether this node is the leader, as far as it knows.
-func (srv *Server) leads() bool { return srv.group.Leads() }
+// isLeader reports whether this node is the leader, as far as it knows.
+func (srv *Server) isLeader() bool { return srv.group.IsLeader() }
 
 // clientPort returns the port at which a client can reach a member. With tls-cluster, port is the member's port for TLS. Then a client without TLS
 // gets the member's plain port instead, if it has one.
@@ -81,15 +80,14 @@ func (srv *Server) clientPort(node uint64, port int, secure bool) int {
 	}
 	plain := srv.group.PlainPort()
 	if node != srv.replica.ID() {
-		h, _ := srv.group.Last(node)
-		plain = h.Plain
+		h, _ := srv.group.LastStatus(node)
+		plain = h.PlainPort
 	}
 	return cmp.Or(plain, port)
 }
 
-// leadSentinels tells the Sentinels that watch this node which member is the leader. It tells nothing to a Sentinel that watches an address of no
-// member: that address may lead to the leader in a way that this node does not know.
-func (srv *Server) leadSentinels() {
+// notifySentinels tells the Sentinels that watch this node which member is the leader. It skips a Sentinel that watches an address of no member: that address may reach the leader in a way that this node does not know.
+func (srv *Server) notifySentinels() {
 	leader := srv.replica.Leader()
 	if !leader.Known {
 		return
@@ -102,15 +100,15 @@ func (srv *Server) leadSentinels() {
 		members[m.Client] = true
 	}
 	if address != "" {
-		srv.clients.Publish(srv.sentinels.Answers(address, func(a string) bool { return members[a] }, srv.mono()))
+		srv.clients.Publish(srv.sentinels.Corrections(address, func(a string) bool { return members[a] }, srv.mono()))
 	}
 }
 
-// endWhenRemoved waits until this node is removed from its cluster, and ends the process then. It returns when the group ends.
-func (srv *Server) endWhenRemoved() {
+// exitWhenRemoved exits the process when this node is removed from its group. It returns if the group stops first.
+func (srv *Server) exitWhenRemoved() {
 	select {
 	case <-srv.replica.Removed():
-	case <-srv.group.Life().Done():
+	case <-srv.group.Context().Done():
 		return
 	}
 	srv.log.Error("This node was removed from its cluster and serves no more")
@@ -118,10 +116,10 @@ func (srv *Server) endWhenRemoved() {
 	srv.fatal(words.OneLine(replica.ErrRemoved.Error()))
 }
 
-// reviewUsers hands the users to the group if the start could not: see accounts.Users.Review. It is called once a second.
+// reviewUsers replicates this node's users if that was not possible at startup: see accounts.Users.Review. It is called once a second.
 func (srv *Server) reviewUsers() {
-	if !srv.loading.Load() { // the start itself hands the users over
+	if !srv.loading.Load() { // startup replicates the users itself
 		membership := srv.replica.Membership()
-		srv.users.Review(srv.leads() && len(membership.Voters)+len(membership.Learners) > 1, srv.pool.Run)
+		srv.users.Review(srv.isLeader() && len(membership.Voters)+len(membership.Learners) > 1, srv.pool.Run)
 	}
 }

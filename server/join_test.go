@@ -17,7 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestJoinAwaitsStart: a member that is starting may not have in its log yet what it was given for the whole cluster, and nobody joins by its word.
+// TestJoinAwaitsStart: a starting member may not have replicated its shared directives yet, so no node may join through it.
 func TestJoinAwaitsStart(t *testing.T) {
 	t.Parallel()
 	first, second := newGroupNode(t), newGroupNode(t)
@@ -43,11 +43,11 @@ func TestJoinAwaitsStart(t *testing.T) {
 	}
 }
 
-// TestFormsWithWrongPassword: waiting for the others of initial-cluster does not help a node that they do not let in.
+// TestFormsWithWrongPassword: a node that the other members of initial-cluster reject does not keep waiting for them.
 func TestFormsWithWrongPassword(t *testing.T) {
 	t.Parallel()
 	n := newGroupNode(t)
-	other := answering(t, []byte("-WRONGPASS invalid username-password pair or user is disabled.\r\n"))
+	other := startFixedReplyServer(t, []byte("-WRONGPASS invalid username-password pair or user is disabled.\r\n"))
 	ended := make(chan error, 1)
 	go func() {
 		ended <- n.openAs(t, sm.NewestSemantics, "--initial-cluster", n.addr()+","+other, "--masterauth", "wrong")
@@ -57,14 +57,13 @@ func TestFormsWithWrongPassword(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "cannot join: ") || !strings.Contains(err.Error(), "WRONGPASS") {
 			t.Errorf("a start with a wrong password ends with %v", err)
 		}
-	case <-time.After(talk.Patience):
+	case <-time.After(talk.Timeout):
 		t.Error("a node with a wrong password waits for the others")
 	}
 }
 
-// TestJoinsBehindAFailedStart: a start that found its Raft port taken has made a directory, and an identity, for a cluster of its own. Nobody was ever
-// served from there, and the next start, which is told to join another one, does.
-func TestJoinsBehindAFailedStart(t *testing.T) {
+// TestJoinAfterFailedStartup: a startup that found its Raft port in use has created a directory and an identity for a new group. No client was ever served from it, so the next startup can still join another group.
+func TestJoinAfterFailedStartup(t *testing.T) {
 	t.Parallel()
 	first, second := newGroupNode(t), newGroupNode(t)
 	first.open(t)

@@ -22,16 +22,16 @@ func (srv *Server) Traffic() Traffic {
 	}
 }
 
-// noteLoad samples the counters from which INFO computes rates and the web console draws charts. It is called once a second.
-func (srv *Server) noteLoad() {
+// sampleLoad samples the counters from which INFO computes rates and the web console draws charts. It is called once a second.
+func (srv *Server) sampleLoad() {
 	st := &srv.stats
 	from, to := srv.replica.Bytes()
-	srv.rates.Note(diagnostics.Traffic{
+	srv.rates.Record(diagnostics.Traffic{
 		At: srv.mono(), Commands: st.Commands.Load(), Input: st.InputBytes.Load(), Output: st.OutputBytes.Load(), FromMembers: from, ToMembers: to,
 	})
-	if srv.figures.Due() {
+	if srv.loadHistory.Due() {
 		counts := srv.writer.Batcher.Counts()
-		srv.figures.Note(diagnostics.Load{
+		srv.loadHistory.Record(diagnostics.Load{
 			Commands: st.Commands.Load(), Batches: counts.Batches, Commit: counts.Commit, Memory: srv.memoryReport().used, Disk: int64(srv.diskUsed()),
 		}, srv.clock.Wall())
 	}
@@ -70,8 +70,8 @@ func (srv *Server) droppedCollections() uint64 {
 	if !srv.machine.RLock() {
 		return 0
 	}
-	return srv.machine.Space().Dropped
+	return srv.machine.Space().DroppedCollections
 }
 
-// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. A snapshot makes such a counter begin anew.
+// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. Loading a snapshot resets such a counter.
 func sinceReset(now uint64, before *atomic.Uint64) uint64 { return now - min(now, before.Load()) }

@@ -21,7 +21,7 @@ func TestCountersOfNewerServers(t *testing.T) {
 		}
 	}
 	talk.Until(t, "bytes go both ways between the members", func() bool {
-		info := c.Say("INFO stats")
+		info := c.Run("INFO stats")
 		return strings.Count(info, "_repl_kbps:") == 2 && !strings.Contains(info, "_repl_kbps:0.00")
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestRemoveKeepsQuorum: with one of three voters down, to remove one of the others would leave two, of which one answers.
+// TestRemoveKeepsQuorum: with one of three voters down, removing another one would leave two, of which only one is reachable.
 func TestRemoveKeepsQuorum(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
@@ -17,8 +17,8 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 	down.Close()
 	id := other.replica.ID()
 	talk.Until(t, "the loss is known, and the other is there", func() bool {
-		_, there := asked.group.News(down.replica.ID())
-		_, here := asked.group.News(id)
+		_, there := asked.group.RecentStatus(down.replica.ID())
+		_, here := asked.group.RecentStatus(id)
 		return !there && here
 	})
 	if got := asked.do(t, "RAFT REMOVE "+other.addr()).Text; !strings.Contains(got, "of the 2 voters that would be left only 1 answer") {
@@ -57,15 +57,15 @@ func TestNewLeaderExtendsLeases(t *testing.T) {
 	}
 }
 
-// TestLongReadsAskTheGroup: a member that may have missed writes does not answer KEYS from its own data.
-func TestLongReadsAskTheGroup(t *testing.T) {
+// TestLongReadsNeedQuorum: a member that may have missed writes does not answer KEYS from its own data.
+func TestLongReadsNeedQuorum(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)
 	asked := nodes[1]
 	if got := asked.do(t, "KEYS *").String(); got != "[]" {
 		t.Fatalf("KEYS in a group that works = %s", got)
 	}
-	c, err := wire.Dial(asked.addr(), talk.Patience)
+	c, err := wire.Dial(asked.addr(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ const (
 func nodeMetrics() []metric {
 	return []metric{
 		{"redoubt_up_seconds", "Time since the process started.", gauge, func(srv *Server) float64 { return srv.clock.Up().Seconds() }},
-		{"redoubt_ready", "1 if this node has started and knows a leader; /readyz asks a quorum as well.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.unready() == "")) }},
+		{"redoubt_ready", "1 if this node has started and knows a leader; /readyz asks a quorum as well.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.notReadyReason() == "")) }},
 		{"redoubt_connections", "Client connections that are open.", gauge, func(srv *Server) float64 { return float64(srv.clients.Count().Connected) }},
 		{"redoubt_connections_total", "Client connections accepted.", counter, func(srv *Server) float64 { return float64(srv.stats.Connections.Load()) }},
 		{"redoubt_connections_rejected_total", "Client connections refused, as there were too many.", counter, func(srv *Server) float64 { return float64(srv.stats.RejectedConnections.Load()) }},
@@ -50,7 +50,7 @@ func nodeMetrics() []metric {
 		{"redoubt_handler_panics_total", "Commands rolled back since their code broke.", counter, func(srv *Server) float64 { return float64(srv.machine.Stats().Panics) }},
 		{"redoubt_log_time_lag_seconds", "How far applied log time is behind this node's estimate.", gauge, func(srv *Server) float64 { return float64(srv.clock.Estimate()-srv.machine.LogTime()) / 1000 }},
 		{"redoubt_alarm_nospace", "1 while growing writes are refused for want of disk space.", gauge, func(srv *Server) float64 {
-			return float64(boolNumber(srv.writer.Guard.NoSpace.Load() || srv.writer.Guard.OverFull.Load() || srv.writer.Guard.MostFull.Load()))
+			return float64(boolNumber(srv.writer.Guard.NoSpace.Load() || srv.writer.Guard.OverQuota.Load() || srv.writer.Guard.QuorumDiskFull.Load()))
 		}},
 		{"redoubt_alarms", "Alarms that are raised, as RAFT ALARM LIST shows them.", gauge, func(srv *Server) float64 { return float64(len(srv.group.Alarms())) }},
 		{"redoubt_alarm_nomemory", "1 while growing writes are refused for want of memory.", gauge, func(srv *Server) float64 { return float64(boolNumber(srv.writer.Guard.NoMemory.Load())) }},
@@ -63,17 +63,17 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 // Collect sends all metrics. It is called for each request of /metrics.
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	srv := c.srv
-	say := func(name, help string, kind prometheus.ValueType, v float64) {
+	emit := func(name, help string, kind prometheus.ValueType, v float64) {
 		to <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, nil), kind, v)
 	}
 	for _, m := range nodeMetrics() {
-		say(m.name, m.help, m.kind, m.value(srv))
+		emit(m.name, m.help, m.kind, m.value(srv))
 	}
 	srv.collectAlarms(to)
 	srv.collectGroup(to)
-	srv.collectRaft(say)
-	srv.collectData(say)
-	srv.collectEtcd(say)
+	srv.collectRaft(emit)
+	srv.collectData(emit)
+	srv.collectEtcd(emit)
 	srv.collectCommands(to)
 }
 
@@ -94,52 +94,52 @@ func (srv *Server) collectGroup(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstHistogram(fsync, syncs.Count, syncs.Sum.Seconds(), syncs.Within)
 	trip := prometheus.NewDesc("redoubt_member_round_trip_seconds", "The shortest round trip to another member of late, by its client address.", []string{"member"}, nil)
 	for _, m := range srv.group.Members() {
-		if h, ok := srv.group.News(m.Node); ok && h.Trip() > 0 {
-			to <- prometheus.MustNewConstMetric(trip, gauge, h.Trip().Seconds(), strings.ToValidUTF8(cmp.Or(m.Client, members.FormatID(m.Node)), "_"))
+		if h, ok := srv.group.RecentStatus(m.Node); ok && h.RoundTrip() > 0 {
+			to <- prometheus.MustNewConstMetric(trip, gauge, h.RoundTrip().Seconds(), strings.ToValidUTF8(cmp.Or(m.Client, members.FormatID(m.Node)), "_"))
 		}
 	}
 }
 
-type sayMetric func(name, help string, kind prometheus.ValueType, v float64)
+type emitMetric func(name, help string, kind prometheus.ValueType, v float64)
 
-func (srv *Server) collectRaft(say sayMetric) {
+func (srv *Server) collectRaft(emit emitMetric) {
 	r := srv.replica.Info()
-	say("redoubt_raft_term", "Raft's term.", gauge, float64(r.Term))
-	say("redoubt_raft_has_leader", "1 if this node knows a leader.", gauge, float64(boolNumber(r.Leader.Known)))
-	say("redoubt_raft_is_leader", "1 if this node leads.", gauge, float64(boolNumber(r.Leader.Known && r.Leader.Self)))
-	say("redoubt_raft_members", "Members of the group.", gauge, float64(len(r.Members)))
-	say("redoubt_raft_applied_index", "Index of the last entry applied.", gauge, float64(r.Applied))
-	say("redoubt_raft_log_entries", "Entries that the log holds.", gauge, float64(r.LogLast-r.LogFirst+1))
-	say("redoubt_leader_changes_total", "Times that this node has seen another member begin to lead.", counter, float64(srv.replica.LeaderChanges()))
+	emit("redoubt_raft_term", "Raft's term.", gauge, float64(r.Term))
+	emit("redoubt_raft_has_leader", "1 if this node knows a leader.", gauge, float64(boolNumber(r.Leader.Known)))
+	emit("redoubt_raft_is_leader", "1 if this node leads.", gauge, float64(boolNumber(r.Leader.Known && r.Leader.Self)))
+	emit("redoubt_raft_members", "Members of the group.", gauge, float64(len(r.Members)))
+	emit("redoubt_raft_applied_index", "Index of the last entry applied.", gauge, float64(r.Applied))
+	emit("redoubt_raft_log_entries", "Entries that the log holds.", gauge, float64(r.LogLast-r.LogFirst+1))
+	emit("redoubt_leader_changes_total", "Times that this node has seen another member begin to lead.", counter, float64(srv.replica.LeaderChanges()))
 	if free, err := diskspace.Free(srv.conf.String("dir")); err == nil {
-		say("redoubt_disk_free_bytes", "Free disk space that the server may use.", gauge, float64(free))
+		emit("redoubt_disk_free_bytes", "Free disk space that the server may use.", gauge, float64(free))
 	}
 	counts := srv.writer.Batcher.Counts()
 	requests, bytes := srv.writer.Batcher.Backlog()
-	say("redoubt_commit_seconds", "Moving average of the time from proposal to applied, an fsync and a trip to a quorum among it.", gauge, counts.Commit.Seconds())
-	say("redoubt_batches_proposed_again_total", "Proposals of batches proposed before.", counter, float64(counts.Again))
-	say("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.GivenUp))
-	say("redoubt_backlog_requests", "Requests that wait for a batch or are in one under way.", gauge, float64(requests))
-	say("redoubt_backlog_bytes", "Bytes of those.", gauge, float64(bytes))
+	emit("redoubt_commit_seconds", "Moving average of the time from proposal to applied, an fsync and a trip to a quorum among it.", gauge, counts.Commit.Seconds())
+	emit("redoubt_batches_proposed_again_total", "Proposals of batches proposed before.", counter, float64(counts.Retries))
+	emit("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.Abandoned))
+	emit("redoubt_backlog_requests", "Requests that wait for a batch or are in one under way.", gauge, float64(requests))
+	emit("redoubt_backlog_bytes", "Bytes of those.", gauge, float64(bytes))
 }
 
-func (srv *Server) collectData(say sayMetric) {
+func (srv *Server) collectData(emit emitMetric) {
 	memory := srv.memoryReport()
-	say("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.used))
-	say("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.rss))
-	say("redoubt_memory_max_bytes", "The directive maxmemory; 0 is no limit.", gauge, float64(srv.conf.Bytes("maxmemory")))
-	say("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keys))
+	emit("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.used))
+	emit("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.rss))
+	emit("redoubt_memory_max_bytes", "The directive maxmemory; 0 is no limit.", gauge, float64(srv.conf.Bytes("maxmemory")))
+	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keys))
 	defer srv.machine.RUnlock()
 	if !srv.machine.RLock() {
 		return
 	}
 	store := srv.machine.Space().Store
 	history := store.History()
-	say("redoubt_revision", "The current main revision.", gauge, float64(store.Revision()))
-	say("redoubt_revision_compacted", "The compacted revision.", gauge, float64(store.Compacted()))
-	say("redoubt_history_versions", "Superseded versions kept.", gauge, float64(history.Versions))
-	say("redoubt_history_bytes", "About what they take on disk.", gauge, float64(history.Bytes))
-	say("redoubt_disk_bytes", "Disk space that the state takes.", gauge, float64(store.DiskUsed()))
+	emit("redoubt_revision", "The current main revision.", gauge, float64(store.Revision()))
+	emit("redoubt_revision_compacted", "The compacted revision.", gauge, float64(store.Compacted()))
+	emit("redoubt_history_versions", "Superseded versions kept.", gauge, float64(history.Versions))
+	emit("redoubt_history_bytes", "About what they take on disk.", gauge, float64(history.Bytes))
+	emit("redoubt_disk_bytes", "Disk space that the state takes.", gauge, float64(store.DiskUsed()))
 }
 
 // collectCommands sends the statistics of each command that was called, with its name as a label. The name of a subcommand is container|name.
@@ -151,15 +151,15 @@ func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 	rejected := prometheus.NewDesc("redoubt_commands_rejected_total", "Commands refused before they were run.", labels, nil)
 	latency := prometheus.NewDesc("redoubt_command_latency_seconds", "Run time, while latency-tracking is on.", labels, nil)
 	for _, st := range srv.stats.ByCommand {
-		n, bad, no := st.Calls.Load(), st.Failed.Load(), st.Rejected.Load()
-		if n+bad+no == 0 {
+		n, failures, rejections := st.Calls.Load(), st.Failed.Load(), st.Rejected.Load()
+		if n+failures+rejections == 0 {
 			continue
 		}
 		name := strings.ToValidUTF8(st.Name, "_")
 		to <- prometheus.MustNewConstMetric(calls, counter, float64(n), name)
 		to <- prometheus.MustNewConstMetric(seconds, counter, float64(st.Nanos.Load())/1e9, name)
-		to <- prometheus.MustNewConstMetric(failed, counter, float64(bad), name)
-		to <- prometheus.MustNewConstMetric(rejected, counter, float64(no), name)
+		to <- prometheus.MustNewConstMetric(failed, counter, float64(failures), name)
+		to <- prometheus.MustNewConstMetric(rejected, counter, float64(rejections), name)
 		if d, ok := st.Latency.Read(); ok {
 			to <- prometheus.MustNewConstHistogram(latency, d.Total, float64(d.Nanos)/1e9, d.Bounds(), name)
 		}

@@ -24,16 +24,15 @@ import (
 
 // Limits of the port for probes and metrics.
 const (
-	probeHeaderMax  = 5 * time.Second
-	probeReplyMax   = 30 * time.Second
-	probeReadMax    = time.Second // for the quorum to confirm the read of a probe
-	probeConnsQueue = 4           // requests for /metrics at a time
-	probeConnsMax   = 32          // connections to each address of the port; leaves file descriptors for the log
-	probeIdleMax    = time.Minute // how long a connection may have no request
+	probeHeaderTimeout = 5 * time.Second
+	probeWriteTimeout  = 30 * time.Second
+	probeQuorumTimeout = time.Second // for the quorum to confirm the read of a probe
+	scrapesMax         = 4           // requests for /metrics at a time
+	probeConnsMax      = 32          // connections to each address of the port; leaves file descriptors for the log
+	probeIdleTimeout   = time.Minute // how long a connection may have no request
 )
 
-// probes is the HTTP server of a node: /livez, /readyz, /metrics, /debug/pprof/ and the web console. It starts before the store is loaded. So a monitor can tell a
-// node that loads its store, or waits for other members, from one that hangs.
+// probes is the HTTP server of a node: /livez, /readyz, /metrics, /debug/pprof/ and the web console. It starts before the store is loaded, so that a monitor can distinguish a node that hangs from one that is loading or waiting for other members.
 type probes struct {
 	http      *http.Server
 	listeners []net.Listener
@@ -50,14 +49,14 @@ func startProbes(srv *Server) (*probes, error) {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
-	mux.HandleFunc("GET /readyz", srv.answerReady)
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: probeConnsQueue}))
+	mux.HandleFunc("GET /readyz", srv.serveReadyz)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax}))
 	for path, profile := range map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace, "symbol": pprof.Symbol} {
 		mux.HandleFunc("GET /debug/pprof/"+path, srv.debugOnly(profile))
 	}
 	mux.Handle(console.Path, console.New(consoleNode{srv}, srv.log))
 	p := &probes{registry: registry, http: &http.Server{
-		Handler: mux, ReadHeaderTimeout: probeHeaderMax, WriteTimeout: probeReplyMax, IdleTimeout: probeIdleMax,
+		Handler: mux, ReadHeaderTimeout: probeHeaderTimeout, WriteTimeout: probeWriteTimeout, IdleTimeout: probeIdleTimeout,
 		ErrorLog: slog.NewLogLogger(srv.log.Handler(), slog.LevelDebug),
 	}}
 	_, err := members.ListenAt(srv.conf.View(), port, func(l net.Listener, _ string) {
@@ -74,31 +73,30 @@ func startProbes(srv *Server) (*probes, error) {
 	return p, nil
 }
 
-// measure adds the metrics of the node to /metrics. The node must be open.
-func (p *probes) measure(srv *Server) error {
+// registerMetrics adds the metrics of the node to /metrics. The node must be open.
+func (p *probes) registerMetrics(srv *Server) error {
 	if p == nil {
 		return nil
 	}
 	return p.registry.Register(collector{srv})
 }
 
-// debugOnly lets only those clients read Go's profiles of the process that enable-debug-command allows to run DEBUG. pprof's page with the command line is not
-// served at all, since that may hold a password.
-func (srv *Server) debugOnly(tell http.HandlerFunc) http.HandlerFunc {
+// debugOnly restricts Go's profiles to the clients that enable-debug-command allows to run DEBUG. pprof's page with the command line is not served at all, since that may contain a password.
+func (srv *Server) debugOnly(handler http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		from, err := netip.ParseAddrPort(r.RemoteAddr)
 		if !srv.conf.Allows("enable-debug-command", err == nil && from.Addr().Unmap().IsLoopback()) {
 			http.Error(w, "see enable-debug-command", http.StatusForbidden)
 			return
 		}
-		tell(w, r)
+		handler(w, r)
 	}
 }
 
 // serve answers requests until the listener is closed.
 func (p *probes) serve(l net.Listener, log *slog.Logger) {
 	if err := p.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		log.Warn("the metrics port serves no more", "err", err)
+		log.Warn("the metrics port has stopped serving", "err", err)
 	}
 }
 
@@ -113,8 +111,8 @@ func (p *probes) stop() {
 	}
 }
 
-// unready returns the reason why clients are not served now, or "" if they are.
-func (srv *Server) unready() string {
+// notReadyReason returns the reason why clients are not served now, or "" if they are.
+func (srv *Server) notReadyReason() string {
 	switch {
 	case srv.loading.Load():
 		return "loading"
@@ -124,36 +122,36 @@ func (srv *Server) unready() string {
 	return ""
 }
 
-// busyWithItself reports whether the node still opens its store or imports the data of a redis-server. It cannot serve before that is done.
-func (srv *Server) busyWithItself() bool { return srv.opening.Load() || srv.intake.Importing() }
+// isLoadingData reports whether the node still opens its store or imports the data of a redis-server. It cannot serve before that is done.
+func (srv *Server) isLoadingData() bool { return srv.openingStore.Load() || srv.importer.Importing() }
 
-// othersMax is how long a node must have waited for the other members before /readyz?exclude=quorum counts it as ready.
-const othersMax = 5 * time.Second
+// quorumWaitMin is how long a node must have waited for the other members before /readyz?exclude=quorum counts it as ready.
+const quorumWaitMin = 5 * time.Second
 
-// lacksOthersAlone reports whether the node has waited for the other members, and for nothing else, for othersMax.
-func (srv *Server) lacksOthersAlone() bool {
-	if srv.busyWithItself() {
-		srv.lonely.Store(0)
+// waitsOnlyForQuorum reports whether the node has waited for the other members, and for nothing else, for quorumWaitMin.
+func (srv *Server) waitsOnlyForQuorum() bool {
+	if srv.isLoadingData() {
+		srv.quorumWaitSince.Store(0)
 		return false
 	}
-	srv.lonely.CompareAndSwap(0, srv.mono())
-	return srv.mono()-srv.lonely.Load() >= int64(othersMax)
+	srv.quorumWaitSince.CompareAndSwap(0, srv.mono())
+	return srv.mono()-srv.quorumWaitSince.Load() >= int64(quorumWaitMin)
 }
 
-// answerReady answers 200 if a linearizable read is possible on this node, and otherwise 503 with the reason.
+// serveReadyz answers 200 if a linearizable read is possible on this node, and otherwise 503 with the reason.
 //
-// With exclude=quorum it also answers 200 once the node has waited only for the other members for othersMax. Kubernetes needs this: it starts the next pod of a
-// StatefulSet when the previous one is ready. If readiness required a quorum, the first pod would wait for the second for ever. Without othersMax, a
+// With exclude=quorum it also answers 200 once the node has waited only for the other members for quorumWaitMin. Kubernetes needs this: it starts the next pod of a
+// StatefulSet when the previous one is ready. If readiness required a quorum, the first pod would wait for the second for ever. Without quorumWaitMin, a
 // rolling update would stop the next pod while the previous one is still rejoining the group.
-func (srv *Server) answerReady(w http.ResponseWriter, r *http.Request) {
-	why := srv.unready()
+func (srv *Server) serveReadyz(w http.ResponseWriter, r *http.Request) {
+	why := srv.notReadyReason()
 	if why == "" {
-		why = srv.unreadable(r.Context())
+		why = srv.readFailure(r.Context())
 	}
 	switch {
 	case why == "":
-		srv.lonely.Store(0)
-	case r.URL.Query().Get("exclude") == "quorum" && srv.lacksOthersAlone():
+		srv.quorumWaitSince.Store(0)
+	case r.URL.Query().Get("exclude") == "quorum" && srv.waitsOnlyForQuorum():
 		why = ""
 	}
 	if why != "" {
@@ -163,9 +161,9 @@ func (srv *Server) answerReady(w http.ResponseWriter, r *http.Request) {
 	io.WriteString(w, "ok\n")
 }
 
-// unreadable returns the reason why a linearizable read fails now, or "" if it succeeds.
-func (srv *Server) unreadable(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, probeReadMax)
+// readFailure returns the reason why a linearizable read fails now, or "" if it succeeds.
+func (srv *Server) readFailure(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, probeQuorumTimeout)
 	defer cancel()
 	done := make(chan error, 1)
 	srv.replica.ReadIndex(func(err error) { done <- err })

@@ -28,7 +28,7 @@ func TestWaitCountsWhoHasTheWrite(t *testing.T) {
 	}
 	c := (&testNode{leader.Server, leader.addr()}).dial(t)
 	c.Want("SET a 1", "OK")
-	talk.Until(t, "the learner has the write", func() bool { return c.Say("WAIT 1 0") == "(integer) 1" })
+	talk.Until(t, "the learner has the write", func() bool { return c.Run("WAIT 1 0") == "(integer) 1" })
 	learner.Close()
 	c.Want("WAIT 1 0", "(integer) 1")
 	c.Want("SET a 2", "OK")
@@ -42,7 +42,7 @@ func TestExecLooksAtMemoryAgain(t *testing.T) {
 	c.Want("MULTI", "OK")
 	c.Want("SET a 1", "QUEUED")
 	other.Want("CONFIG SET maxmemory 1", "OK")
-	if got := c.Say("EXEC"); !strings.Contains(got, "OOM") {
+	if got := c.Run("EXEC"); !strings.Contains(got, "OOM") {
 		t.Errorf("EXEC without memory = %s", got)
 	}
 	other.Want("EXISTS a", "(integer) 0")

@@ -31,23 +31,23 @@ func TestSmallSetsAreListpacks(t *testing.T) {
 	is := func(key, encoding string) {
 		t.Helper()
 		c.Want("OBJECT ENCODING "+key, `"`+encoding+`"`)
-		if whole := strings.HasPrefix(c.Say("SSCAN "+key+" 0 COUNT 1"), `1) "0"`); whole != (encoding == "listpack") {
+		if whole := strings.HasPrefix(c.Run("SSCAN "+key+" 0 COUNT 1"), `1) "0"`); whole != (encoding == "listpack") {
 			t.Errorf("SSCAN of a %s returns all members at once: %t", encoding, whole)
 		}
 	}
-	c.Say(`EVAL "for i = 1, 128 do redis.call('SADD', 'many', 'm' .. i) end" 0`)
+	c.Run(`EVAL "for i = 1, 128 do redis.call('SADD', 'many', 'm' .. i) end" 0`)
 	is("many", "listpack")
 	c.Contains("SSCAN many 0 COUNT 1", "128) ")
-	c.Say("SADD many m129")
+	c.Run("SADD many m129")
 	is("many", "hashtable")
-	c.Say("SADD long a b " + strings.Repeat("x", 64))
+	c.Run("SADD long a b " + strings.Repeat("x", 64))
 	is("long", "listpack")
-	c.Say("SADD long " + strings.Repeat("x", 65))
+	c.Run("SADD long " + strings.Repeat("x", 65))
 	is("long", "hashtable")
 	c.Want("CONFIG SET set-max-listpack-entries 4 set-max-listpack-value 65", "OK")
-	c.Say("SUNIONSTORE copy long")
+	c.Run("SUNIONSTORE copy long")
 	is("copy", "listpack")
-	c.Say("SADD copy c")
+	c.Run("SADD copy c")
 	is("copy", "hashtable")
 }
 
@@ -79,8 +79,8 @@ func TestSmallListsAreListpacks(t *testing.T) {
 	} {
 		c.Want(fmt.Sprint("CONFIG SET list-max-listpack-size ", l.size), "OK")
 		for n, want := range map[int]string{l.fit: `"listpack"`, l.large: `"quicklist"`} {
-			c.Say(fmt.Sprintf(`EVAL "redis.call('DEL', 'l') for i = 1, ARGV[1] do redis.call('RPUSH', 'l', ARGV[2]) end" 0 %d %s`, n, l.item))
-			if got := c.Say("OBJECT ENCODING l"); got != want {
+			c.Run(fmt.Sprintf(`EVAL "redis.call('DEL', 'l') for i = 1, ARGV[1] do redis.call('RPUSH', 'l', ARGV[2]) end" 0 %d %s`, n, l.item))
+			if got := c.Run("OBJECT ENCODING l"); got != want {
 				t.Errorf("%d items of %d bytes with the size %d are a %s, want %s", n, len(l.item), l.size, got, want)
 			}
 		}
@@ -105,7 +105,7 @@ func TestUsersAreShownAsGiven(t *testing.T) {
 		c.Contains("AUTH "+user+" wrong", "WRONGPASS")
 	}
 	want := regexp.MustCompile(`(?s)"a".*"entry-id"\n.* 0\n.*"timestamp-created".*"timestamp-last-updated".*"b".*"entry-id"\n[^\n]* 1\n`)
-	if got := c.Say("ACL LOG"); !want.MatchString(got) {
+	if got := c.Run("ACL LOG"); !want.MatchString(got) {
 		t.Errorf("ACL LOG = %s", got)
 	}
 }

@@ -51,8 +51,8 @@ func TestImportOfAppendOnlyFile(t *testing.T) {
 	}
 }
 
-// TestImportKeepsTheTimed: a key whose time was over by now may have been given more. So redis-server ends none before it has read all commands.
-func TestImportKeepsTheTimed(t *testing.T) {
+// TestImportDefersExpiry: a later command may extend a deadline that has passed, so redis-server expires no key before it has read all commands.
+func TestImportDefersExpiry(t *testing.T) {
 	dir := t.TempDir()
 	var base bytes.Buffer
 	w := rdb.NewWriter(&base, rdb.Version)
@@ -109,8 +109,8 @@ func TestImportIsForNewNodes(t *testing.T) {
 	}
 }
 
-// What an interrupted import stored goes, and nothing else does.
-func TestInterruptedImportBeginsAnew(t *testing.T) {
+// The data of an interrupted import is removed, and nothing else.
+func TestInterruptedImportRestarts(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"raft/log", "data/CURRENT", "MEMBERS", "dump.rdb", "FORMAT"} {
 		path := filepath.Join(dir, name)

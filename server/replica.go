@@ -15,53 +15,51 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// The size of a memtable in bytes is memTableLeast plus a random part below memTableMore. Each node chooses it anew at each start. All members
-// apply the same entries, and flush a memtable when it is full. With equal sizes they would all flush at the same moment. With different
-// sizes, the members that are not flushing can form a quorum.
+// The size of a memtable in bytes is memTableMin plus a random part below memTableJitter, which each node chooses at startup. All members apply the same entries, and flush a memtable when it is full. With equal sizes they would all flush at the same moment. With different sizes, the members that are not flushing can form a quorum.
 const (
-	memTableLeast = 6 << 20
-	memTableMore  = 4 << 20
+	memTableMin    = 6 << 20
+	memTableJitter = 4 << 20
 )
 
-// pastShare limits the memory of one collection that is read as of a past revision: to 1/pastShare of this node's memory.
-const pastShare = 4
+// oldVersionMemoryDivisor limits a collection that is rebuilt as of an old revision to 1/oldVersionMemoryDivisor of this node's memory.
+const oldVersionMemoryDivisor = 4
 
 // openReplica opens the state machine and this node's member of the Raft group.
 func (srv *Server) openReplica(dir string, o Options) error {
-	own, from := &srv.group.Own, &srv.group.Origin
+	own, origin := &srv.group.Own, &srv.group.Origin
 	srv.machine = sm.New(srv.clients.Hooks(sm.Options{
 		Store: mvcc.Options{
-			MaxMemory:     srv.conf.Bytes("maxmemory"),
-			PastBytes:     srv.memory / pastShare,
-			MemTableBytes: memTableLeast + rand.Uint64N(memTableMore),
-			Seed:          from.Seed,
-			Anew:          from.Fresh,
-			Run:           pool.SideBySide,
-			Background:    func(work func()) { go work() },
-			Logger:        pebbleLogger{srv.log, srv.fatal},
-			OpenFiles:     o.OwnFiles / 2,
-			Trouble:       srv.trouble.tell,
-			Gaps:          memory.Gaps,
-			BeginTable:    srv.trouble.pause,
-			Damaged:       srv.damaged(dir),
-			Heavy:         o.Heavy,
-			Ahead:         srv.writer.AwaitSync,
+			MaxMemory:       srv.conf.Bytes("maxmemory"),
+			RebuildBytesMax: srv.memoryLimit / oldVersionMemoryDivisor,
+			MemTableBytes:   memTableMin + rand.Uint64N(memTableJitter),
+			Seed:            origin.Seed,
+			ReseedIfUnused:  origin.Fresh,
+			Run:             pool.Parallel,
+			Background:      func(work func()) { go work() },
+			Logger:          pebbleLogger{srv.log, srv.fatal},
+			OpenFiles:       o.OwnFiles / 2,
+			OnError:         srv.writeErrors.report,
+			OnSparseCopy:    memory.MarkUntouched,
+			BeginTable:      srv.writeErrors.backOff,
+			OnCorruption:    srv.damageHandler(dir),
+			OnHeavyIO:       o.Heavy,
+			WaitForLog:      srv.writer.AwaitSync,
 		},
-		Fill:       srv.intake.Fill(),
-		Uses:       &srv.writer.Uses,
-		Semantics:  srv.knows,
-		Local:      srv.writer.Local,
-		Applied:    srv.writer.Applied,
-		Incarnated: srv.writer.Incarnated,
-		Alarms:     srv.alarmed,
-		Members:    srv.placeMembers,
-		Said:       func(list []keyspace.Message, _ int) { srv.sentinels.Hear(list, srv.mono()) },
-		ScriptLog:  srv.scriptSaid,
+		Fill:          srv.importer.Fill(),
+		Uses:          &srv.writer.Uses,
+		Semantics:     srv.newestSemantics,
+		Local:         srv.writer.Local,
+		OnApplied:     srv.writer.Applied,
+		OnIncarnation: srv.writer.Incarnated,
+		OnAlarms:      srv.onAlarms,
+		OnMembers:     srv.onMembers,
+		OnMessages:    func(list []keyspace.Message, _ int) { srv.sentinels.Observe(list, srv.mono()) },
+		ScriptLog:     srv.logScriptMessage,
 	}))
-	srv.intake.Join(srv.machine)
-	srv.shards.Join(srv.machine)
-	srv.clients.Join(srv.machine)
-	heartbeat, election := from.Timing.Ticks()
+	srv.importer.SetMachine(srv.machine)
+	srv.shards.SetMachine(srv.machine)
+	srv.clients.Attach(srv.machine)
+	heartbeat, election := origin.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
 		Tick:           members.Tick,
 		HeartbeatTicks: heartbeat,
@@ -71,13 +69,13 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		MachineDir:     filepath.Join(dir, "data"),
 		Address:        own.Raft,
 		Listen:         own.Listen,
-		Join:           from.Cluster,
-		Addresses:      from.Known,
-		OnMembers:      srv.group.Look,
+		Join:           origin.Cluster,
+		Addresses:      origin.Known,
+		OnMembers:      srv.group.RequestRound,
 		Machine:        machineAdapter{srv.machine, srv},
 		Logger:         srv.log,
 		OnFatal:        srv.fatal,
-		Accept:         o.OwnFiles / 4,
+		ConnectionsMax: o.OwnFiles / 4,
 	})
 	if err != nil {
 		return err
@@ -95,7 +93,7 @@ type machineAdapter struct {
 
 // Apply applies committed entries.
 func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
-	defer a.srv.tellEtcd()
+	defer a.srv.notifyEtcd()
 	return a.srv.clients.Apply(entries)
 }
 
@@ -106,7 +104,7 @@ func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
 	}
 	a.srv.clients.Recovered()
 	a.srv.writer.Recovered()
-	a.srv.tellEtcd()
+	a.srv.notifyEtcd()
 	return nil
 }
 

@@ -21,24 +21,23 @@ import (
 )
 
 // openAs is groupNode.open by a program that knows a semantics version.
-func (n *groupNode) openAs(t *testing.T, knows uint64, options ...string) error {
+func (n *groupNode) openAs(t *testing.T, semantics uint64, options ...string) error {
 	t.Helper()
 	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...), strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(io.Discard, nil)), Version: "test", Fatal: func(reason string) { t.Error(reason) },
-		Semantics: knows, Commands: append(command.Families(), changing(knows))})
+		Semantics: semantics, Commands: append(command.Families(), versionedCommands(semantics))})
 	return err
 }
 
-// changing are the commands of a program in which MEAN does something else from semantics version 2 on, which brought LATER: both put the version that they act by
-// behind the key's value.
-func changing(knows uint64) []command.Spec {
+// versionedCommands are the commands of a program in which semantics version 2 changes MEAN and adds LATER. Both append the version that they act by to the key's value.
+func versionedCommands(semantics uint64) []command.Spec {
 	const second keyspace.Semantics = 2
 	add := func(c *command.WriteCall) (resp.Value, error) {
 		by := "1"
-		if knows >= 2 && c.Tx.Since(second) {
+		if semantics >= 2 && c.Tx.Since(second) {
 			by = "2"
 		}
 		value := []byte{}
@@ -49,14 +48,14 @@ func changing(knows uint64) []command.Spec {
 		return resp.BulkString(by), nil
 	}
 	own := []command.Spec{{Name: "MEAN", Arity: command.Exactly(2), Keys: command.KeyAt(1), Write: add}}
-	if knows >= 2 {
-		own = append(own, command.Spec{Name: "LATER", Arity: command.Exactly(2), Keys: command.KeyAt(1), Write: add, Needs: second})
+	if semantics >= 2 {
+		own = append(own, command.Spec{Name: "LATER", Arity: command.Exactly(2), Keys: command.KeyAt(1), Write: add, SemanticsMin: second})
 	}
 	return own
 }
 
 // openThreeAs is openThree by a program that knows a semantics version.
-func openThreeAs(t *testing.T, knows uint64) (nodes []*groupNode) {
+func openThreeAs(t *testing.T, semantics uint64) (nodes []*groupNode) {
 	t.Helper()
 	for i := range 3 {
 		n := newGroupNode(t)
@@ -65,7 +64,7 @@ func openThreeAs(t *testing.T, knows uint64) (nodes []*groupNode) {
 		if i > 0 {
 			options = []string{"--join", nodes[0].addr()}
 		}
-		if err := n.openAs(t, knows, options...); err != nil {
+		if err := n.openAs(t, semantics, options...); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
@@ -74,15 +73,15 @@ func openThreeAs(t *testing.T, knows uint64) (nodes []*groupNode) {
 	return nodes
 }
 
-// equal waits until the nodes have come to the same revision, and compares all that they hold there.
-func equal(t *testing.T, nodes []*groupNode) {
+// assertEqualState waits until the nodes have reached the same revision, and compares all their data there.
+func assertEqualState(t *testing.T, nodes []*groupNode) {
 	t.Helper()
 	nodes[0].do(t, "SET mark 1")
 	rev := nodes[0].revision()
 	hashes := map[string]bool{}
 	for _, n := range nodes {
 		talk.Until(t, "the nodes come to the same revision", func() bool { return n.revision() >= rev })
-		content, err := n.machine.Content(rev, nil)
+		content, err := n.machine.ContentHash(rev, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,8 +92,8 @@ func equal(t *testing.T, nodes []*groupNode) {
 	}
 }
 
-// meaners have MEAN k done on every node until told to stop, whatever becomes of their connections.
-func meaners(t *testing.T, nodes []*groupNode) (stop func()) {
+// startMeanClients runs MEAN k on every node until stop is called, whatever happens to the connections.
+func startMeanClients(t *testing.T, nodes []*groupNode) (stop func()) {
 	t.Helper()
 	ended := make(chan struct{})
 	var all sync.WaitGroup
@@ -111,11 +110,11 @@ func meaners(t *testing.T, nodes []*groupNode) (stop func()) {
 				default:
 				}
 				if c == nil {
-					if c, _ = wire.Dial(n.addr(), talk.Patience); c == nil {
+					if c, _ = wire.Dial(n.addr(), talk.Timeout); c == nil {
 						continue
 					}
 				}
-				c.Deadline(time.Now().Add(talk.Patience))
+				c.Deadline(time.Now().Add(talk.Timeout))
 				if _, err := c.Do("MEAN", "k"+strconv.Itoa(i)+"-"+strconv.Itoa(k%50)); err != nil {
 					c.Close()
 					c = nil
@@ -129,7 +128,7 @@ func meaners(t *testing.T, nodes []*groupNode) (stop func()) {
 	}
 }
 
-// TestNewClusterIsNewest: a cluster never does for a client what its commands did in an earlier version than that of the program which formed it.
+// TestNewClusterIsNewest: a new group uses the newest semantics of the program that formed it, from the first client command on.
 func TestNewClusterIsNewest(t *testing.T) {
 	n := newGroupNode(t)
 	if err := n.openAs(t, 2); err != nil {
@@ -141,12 +140,11 @@ func TestNewClusterIsNewest(t *testing.T) {
 	}
 }
 
-// TestSemanticsRiseTogether replaces the members by a program that knows more, one after the other, with clients at all of them. What came with it is refused, and
-// what it changed does as before, until the last has been replaced; what they hold is the same all the while; and an old program cannot join then.
+// TestSemanticsRiseTogether upgrades the members one by one, with clients on all of them. New commands are refused and changed ones behave as before until the last member is upgraded. The members have the same data throughout, and an old program cannot join afterwards.
 func TestSemanticsRiseTogether(t *testing.T) {
 	t.Parallel()
 	nodes := openThreeAs(t, 1)
-	stop := meaners(t, nodes)
+	stop := startMeanClients(t, nodes)
 	for i, n := range nodes {
 		if r := nodes[0].do(t, "MEAN n"); r.Text != "1" {
 			t.Errorf("MEAN by old members: %v", r)
@@ -158,9 +156,9 @@ func TestSemanticsRiseTogether(t *testing.T) {
 		if i == len(nodes)-1 {
 			break
 		}
-		leader := leading(t, nodes)
+		leader := leaderOf(t, nodes)
 		talk.Until(t, "the leader hears what the new program knows", func() bool {
-			h, ok := leader.group.News(n.replica.ID())
+			h, ok := leader.group.RecentStatus(n.replica.ID())
 			return leader == n || ok && h.Semantics == 2
 		})
 		for _, at := range nodes {
@@ -171,7 +169,7 @@ func TestSemanticsRiseTogether(t *testing.T) {
 		if r := n.do(t, "LATER k"); r.Err() == nil || !strings.Contains(r.Text, "in force when all members") {
 			t.Errorf("a command that not all members know: %v", r)
 		}
-		equal(t, nodes)
+		assertEqualState(t, nodes)
 	}
 	talk.Until(t, "the version rises", func() bool {
 		for _, n := range nodes {
@@ -189,7 +187,7 @@ func TestSemanticsRiseTogether(t *testing.T) {
 		}
 	}
 	stop()
-	equal(t, nodes)
+	assertEqualState(t, nodes)
 	if r := nodes[2].do(t, "GET n"); r.Text != "111" {
 		t.Errorf("GET n = %v, want 111", r)
 	}

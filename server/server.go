@@ -35,15 +35,13 @@ import (
 type Options struct {
 	Conf *conf.Set
 	Log  *slog.Logger
-	// Fatal is called if the node cannot go on, for example because the disk under the log is full or broken. It should
-	// log the reason and end the process. If it is nil, the reason is only logged.
+	// Fatal is called if the node cannot continue, for example because the disk of the log is full or broken. It should log the reason and exit the process. If it is nil, the reason is only logged.
 	Fatal func(reason string)
-	// Shutdown is called when a client asks the process to end, possibly before Open returns. It must not block.
+	// Shutdown is called when a client asks the process to exit, possibly before Open returns. It must not block.
 	Shutdown func(by string)
-	// Heavy is called when work begins that keeps a processor busy for long, and when it ends. It must return soon.
-	// It may be nil.
+	// Heavy is called at the beginning and at the end of work that keeps a CPU busy for a long time. It must return quickly. It may be nil.
 	Heavy func(begins bool)
-	// Long is like Heavy, for a command that has been at work for some milliseconds. It may block. It may be nil.
+	// Long is like Heavy, for a command that has been running for some milliseconds. It may block. It may be nil.
 	Long func(begins bool)
 	// Version is the program's version, as INFO shows it.
 	Version string
@@ -51,8 +49,7 @@ type Options struct {
 	Semantics uint64
 	// Commands are the declarations of the commands on keys. The default is command.Families.
 	Commands [][]command.Spec
-	// Recognition is how long a node that forms a new cluster waits before it accepts writes. If members of another cluster know its
-	// address, they contact it in this time, and it raises an alarm: see AdmitClaim of package members.
+	// Recognition is how long a node that forms a new group waits before it accepts writes. If members of another group know its address, they contact it in this time, and it raises an alarm: see members.Group.RaisePendingForeignAlarm.
 	Recognition time.Duration
 	// Wall is this machine's wall clock; time.Now by default.
 	Wall func() time.Time
@@ -63,62 +60,60 @@ type Options struct {
 	ClientRoom func(clients int64) int64
 	// SocketPerm is the mode of the unix socket if unixsocketperm is not set. 0 leaves the mode to the umask.
 	SocketPerm os.FileMode
-	// Import is the path of a redis-server's data that a new node loads: an RDB file, an append-only file, or the folder of an append-only
-	// file. By default the node looks for such files in its own directory. It ignores them if it has data already, joins other nodes, or
-	// follows another server by replicaof.
+	// Import is the path of a redis-server's data that a new node loads: an RDB file, an append-only file, or the folder of an append-only file. By default the node looks for such files in its own directory. It ignores them if it has data already, joins other nodes, or has replicaof set.
 	Import string
 }
 
 // Server is one running node.
 type Server struct {
-	conf    *conf.Set
-	log     *slog.Logger
-	clock   *members.Clock
-	version string
-	runID   string
-	knows   uint64 // newest semantics version that this node knows
-	memory  int64  // bytes of memory that this process may use; 0 if unknown
+	conf            *conf.Set
+	log             *slog.Logger
+	clock           *members.Clock
+	version         string
+	runID           string
+	newestSemantics uint64 // newest semantics version that this node knows
+	memoryLimit     int64  // bytes of memory that this process may use; 0 if unknown
 
-	// The parts, in the order in which Open makes them.
-	pool    *pool.Pool
-	writer  *commit.Writer
-	shards  *shards.Cluster
-	clients *clients.Service
-	users   *accounts.Users
-	intake  *fromredis.Intake
-	lock    *os.File
-	group   *members.Group
-	probes  *probes // nil without metrics-port
-	machine *sm.Machine
-	replica *replica.Replica
-	chores  *chores
-	etcd    atomic.Pointer[etcd.Service] // nil without etcd-port
+	// The components, in the order in which Open creates them.
+	pool        *pool.Pool
+	writer      *commit.Writer
+	shards      *shards.Cluster
+	clients     *clients.Service
+	users       *accounts.Users
+	importer    *fromredis.Importer
+	dirLock     *os.File
+	group       *members.Group
+	probes      *probes // nil without metrics-port
+	machine     *sm.Machine
+	replica     *replica.Replica
+	maintenance *maintenance
+	etcd        atomic.Pointer[etcd.Service] // nil without etcd-port
 
 	addresses []string        // at which clients are served
-	secure    tlsconf.Current // after the start it changes only under conf.Set's lock
+	clientTLS tlsconf.Current // after startup it changes only under conf.Set's lock
 	sentinels sentinel.Sentinels
 
-	loading atomic.Bool  // Open has not finished
-	opening atomic.Bool  // the start is reading the store
-	lonely  atomic.Int64 // monotonic time when a probe first found that the node waits only for other members; 0 if it does not
+	loading         atomic.Bool  // Open has not finished
+	openingStore    atomic.Bool  // startup is reading the store
+	quorumWaitSince atomic.Int64 // monotonic time when a probe first found that the node waits only for other members; 0 if it does not
 
-	disk    diskspace.Disk
-	freeing atomic.Bool // the Raft log is being compacted because the disk is full
-	trouble trouble
-	saves   saves
-	backups backups
-	exports exports
+	disk          diskspace.Disk
+	compactingLog atomic.Bool // the Raft log is being compacted because the disk is full
+	writeErrors   writeErrors
+	saves         saves
+	backups       backups
+	exports       exports
 
-	stats   diagnostics.Stats
-	rates   diagnostics.Rates
-	figures diagnostics.Figures
-	journal console.Journal
-	peak    memoryPeak
+	stats       diagnostics.Stats
+	rates       diagnostics.Rates
+	loadHistory diagnostics.LoadHistory
+	journal     console.Journal
+	peak        memoryPeak
 
-	shutdown   func(by string)           // Options.Shutdown
-	fatal      func(reason string)       // Options.Fatal
-	clientRoom func(clients int64) int64 // Options.ClientRoom
-	closed     sync.Once
+	shutdown       func(by string)           // Options.Shutdown
+	fatal          func(reason string)       // Options.Fatal
+	clientCapacity func(clients int64) int64 // Options.ClientRoom
+	closeOnce      sync.Once
 }
 
 // Open starts a node in this order: directory, state machine, Raft, client ports, replay of the log. When it returns,
@@ -127,23 +122,23 @@ func Open(o Options) (*Server, error) {
 	if o.Fatal == nil {
 		o.Fatal = func(reason string) { o.Log.Error(reason) }
 	}
-	srv := &Server{memory: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall), knows: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientRoom: o.ClientRoom, trouble: trouble{log: o.Log}}
-	srv.keepLog()
-	srv.disk.Conf, srv.disk.Log, srv.disk.Full = srv.conf, srv.log, srv.diskFull
+	srv := &Server{memoryLimit: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall), newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), shutdown: o.Shutdown, fatal: o.Fatal, clientCapacity: o.ClientRoom, writeErrors: writeErrors{log: o.Log}}
+	srv.captureLog()
+	srv.disk.Conf, srv.disk.Log, srv.disk.OnFull = srv.conf, srv.log, srv.onDiskFull
 	srv.runID = fmt.Sprintf("%016x%016x%08x", rand.Uint64(), rand.Uint64(), rand.Uint32())
 	if o.Commands == nil {
 		o.Commands = command.Families()
 	}
 	srv.pool = pool.New(o.Heavy)
-	srv.pool.Long = o.Long
-	srv.writer = commit.New(commit.Options{Conf: srv.conf, Log: srv.log, Clock: srv.clock, Spend: srv.disk.Spend, Memory: srv.memory})
+	srv.pool.OnLongWork = o.Long
+	srv.writer = commit.New(commit.Options{Conf: srv.conf, Log: srv.log, Clock: srv.clock, ReserveLogSpace: srv.disk.Spend, Memory: srv.memoryLimit})
 	srv.shards = srv.newShards()
 	var err error
 	if srv.clients, err = srv.newClients(o); err != nil {
 		return nil, err
 	}
 	srv.users = srv.clients.Users()
-	srv.intake = srv.newIntake()
+	srv.importer = srv.newImporter()
 	srv.conf.Subscribe(srv.applyConf)
 	dir := o.Conf.String("dir")
 	if err := srv.openDir(dir); err != nil {
@@ -153,18 +148,18 @@ func Open(o Options) (*Server, error) {
 	srv.group = srv.newGroup(dir)
 	started := make(chan struct{})
 	defer close(started)
-	go srv.reportStart(started)
+	go srv.reportStartup(started)
 	if srv.probes, err = startProbes(srv); err != nil {
-		srv.lock.Close()
+		srv.dirLock.Close()
 		return nil, err
 	}
 	if err := srv.openMember(dir, o); err != nil {
 		srv.probes.stop()
-		srv.lock.Close()
+		srv.dirLock.Close()
 		return nil, err
 	}
 	srv.group.Start(srv.replica, srv.machine)
-	if err := errors.Join(srv.probes.measure(srv), srv.beginServing(o.Recognition)); err != nil {
+	if err := errors.Join(srv.probes.registerMetrics(srv), srv.beginServing(o.Recognition)); err != nil {
 		srv.Close()
 		return nil, err
 	}
@@ -174,7 +169,7 @@ func Open(o Options) (*Server, error) {
 // Addresses returns the addresses at which clients are served.
 func (srv *Server) Addresses() []string { return srv.addresses }
 
-// openMember finds out which cluster this node belongs to, and opens its state and its log.
+// openMember finds out which group this node belongs to, and opens its state and its log.
 func (srv *Server) openMember(dir string, o Options) error {
 	if err := srv.group.Find(); err != nil {
 		return err
@@ -182,20 +177,18 @@ func (srv *Server) openMember(dir string, o Options) error {
 	if len(srv.group.Origin.Contacts) > 0 {
 		srv.users.AdoptPassword()
 	}
-	if err := srv.intake.Find(dir, o.Import, !srv.group.Origin.Fresh || srv.group.Origin.Cluster != 0); err != nil {
+	if err := srv.importer.Find(dir, o.Import, !srv.group.Origin.Fresh || srv.group.Origin.Cluster != 0); err != nil {
 		return err
 	}
-	srv.opening.Store(true)
-	defer srv.opening.Store(false)
+	srv.openingStore.Store(true)
+	defer srv.openingStore.Store(false)
 	if err := srv.openReplica(dir, o); err != nil {
-		return adviseOpen(dir, err)
+		return withOpenAdvice(dir, err)
 	}
 	return nil
 }
 
-// beginServing opens the client ports first, because other members may have to ask this node before any of them can go
-// on. Then it waits until the log is replayed and the first entry of this process is applied. Last, it starts the
-// work that needs both.
+// beginServing opens the client ports first, because other members may have to query this node before any of them can proceed. Then it waits until the log is replayed and the first entry of this process is applied. Last, it starts the work that needs both.
 func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.disk.Check() // the first periodic check comes a second later, and clients may write before that
 	err := srv.prepareEtcd()
@@ -205,15 +198,15 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if srv.addresses, err = srv.clients.Listen(srv.replica); err != nil {
 		return err
 	}
-	go srv.endWhenRemoved()
+	go srv.exitWhenRemoved()
 	recognized := time.After(recognition)
 	<-srv.writer.Batcher.Ready()
-	if srv.group.Founds() {
+	if srv.group.FormedNewGroup() {
 		<-recognized
-		srv.group.AdmitClaim()
+		srv.group.RaisePendingForeignAlarm()
 	}
 	srv.clock.Observe(srv.machine.LogTime())
-	srv.saves.begin(srv.revision())
+	srv.saves.init(srv.revision())
 	if err := srv.group.LoadDirectives(); err != nil {
 		return err
 	}
@@ -221,29 +214,29 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		return err
 	}
 	srv.writer.Uses.Begin(srv.clock.Estimate())
-	srv.chores = startChores(srv)
+	srv.maintenance = startMaintenance(srv)
 	srv.group.CompareContent()
 	srv.group.AwaitTime()
-	srv.group.BeNewest()
-	if err := srv.users.HandOver(); err != nil {
+	srv.group.RaiseSemanticsIfSingleNode()
+	if err := srv.users.ImportIntoGroup(); err != nil {
 		return err
 	}
-	if err := srv.intake.Import(srv.replica.Base); err != nil {
+	if err := srv.importer.Import(srv.replica.Base); err != nil {
 		return err
 	}
-	srv.shards.CheckStanding()
+	srv.shards.CheckMembership()
 	srv.shards.Start()
 	if err := srv.openEtcd(); err != nil {
 		return err
 	}
 	srv.loading.Store(false)
-	srv.group.Look()
-	srv.replica.ReadIndex(func(error) {}) // a cluster of one needs one confirmed read before it can read without Raft: see ReadsAtOnce
+	srv.group.RequestRound()
+	srv.replica.ReadIndex(func(error) {}) // a single node needs one confirmed read before it can read without Raft: see IsSingleNode
 	return nil
 }
 
-// isReady reports whether the log is replayed and the first entry of this process is applied.
-func (srv *Server) isReady() bool {
+// logReplayed reports whether the log is replayed and the first entry of this process is applied.
+func (srv *Server) logReplayed() bool {
 	select {
 	case <-srv.writer.Batcher.Ready():
 		return true

@@ -20,31 +20,31 @@ import (
 func (srv *Server) newShards() *shards.Cluster {
 	return shards.New(shards.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer,
-		Group: srv.ownShard, Leads: srv.leads, Spend: srv.disk.Spend, Follow: srv.followMaster, Lead: srv.makeLeader,
-		Paused: func() bool { return srv.clients.Paused() },
-		Founds: func() bool { return srv.group.Founds() },
-		Key:    func() string { return srv.users.ShardsKey() },
-		AskRedis: func(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error) {
-			return srv.intake.Ask(ctx, address, within, args...)
+		Group: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.disk.Spend, ReplicateFrom: srv.setReplicationSource, TransferLeader: srv.makeLeader,
+		Paused:     func() bool { return srv.clients.Paused() },
+		IsNewGroup: func() bool { return srv.group.FormedNewGroup() },
+		Key:        func() string { return srv.users.ShardsKey() },
+		CallRedis: func(ctx context.Context, address string, timeout time.Duration, args ...string) (client.Reply, error) {
+			return srv.importer.QuerySource(ctx, address, timeout, args...)
 		},
 	})
 }
 
 // raftShard runs RAFT SHARD.
 func (srv *Server) raftShard(s *clients.Session, args [][]byte) resp.Value {
-	own := argv.Clone(args[2:])
-	return srv.withShards(s, func() resp.Value { return srv.shards.Operate(own) })
+	copied := argv.Clone(args[2:])
+	return srv.runOnShardWorker(s, func() resp.Value { return srv.shards.Operate(copied) })
 }
 
 // raftShardCall runs RAFT SHARD-CALL.
 func (srv *Server) raftShardCall(s *clients.Session, args [][]byte) resp.Value {
-	verb, question := string(args[2]), bytes.Clone(args[3])
-	return srv.withShards(s, func() resp.Value { return srv.shards.Answer(verb, question) })
+	verb, request := string(args[2]), bytes.Clone(args[3])
+	return srv.runOnShardWorker(s, func() resp.Value { return srv.shards.HandleCall(verb, request) })
 }
 
-// withShards is Session.Later for work that may wait for other shards.
-func (srv *Server) withShards(s *clients.Session, work func() resp.Value) resp.Value {
-	finish := s.Wait()
+// runOnShardWorker is Session.RunOnPool for work that may wait for other shards.
+func (srv *Server) runOnShardWorker(s *clients.Session, work func() resp.Value) resp.Value {
+	finish := s.Suspend()
 	srv.shards.Go(func() {
 		v := work()
 		finish(func() resp.Value { return v })
@@ -52,7 +52,7 @@ func (srv *Server) withShards(s *clients.Session, work func() resp.Value) resp.V
 	return resp.None
 }
 
-// submitDirectives proposes directives of all nodes: in the first shard, if there are several.
+// submitDirectives proposes replicated directives. In a cluster of several shards, they go to the first shard.
 func (srv *Server) submitDirectives(pairs [][2]string, done commit.Decided) {
 	request := members.ConfigRequest(pairs)
 	if srv.machine.Slots() == nil {
@@ -68,22 +68,22 @@ func (srv *Server) submitDirectives(pairs [][2]string, done commit.Decided) {
 	})
 }
 
-// makeLeader returns when a member leads the group.
+// makeLeader transfers the leadership to a member, and returns when that is done.
 func (srv *Server) makeLeader(node uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
 	defer cancel()
 	return srv.replica.Transfer(ctx, node)
 }
 
-// followMaster is REPLICAOF for RAFT SHARD FOLLOW. An empty address stands for NO ONE.
-func (srv *Server) followMaster(address string) error {
-	switch now := srv.machine.Followed(); {
-	case address == "" && !now.Active(), now.Active() && now.Source == address && !srv.intake.GaveUp(now.Run):
+// setReplicationSource is REPLICAOF for RAFT SHARD FOLLOW. An empty address stands for NO ONE.
+func (srv *Server) setReplicationSource(address string) error {
+	switch source := srv.machine.ReplicationSource(); {
+	case address == "" && !source.Active(), source.Active() && source.Address == address && !srv.importer.GaveUp(source.Run):
 		return nil
 	case address != "":
-		return srv.intake.Begin(address)
-	case now.Phase == sm.FollowCopying && srv.intake.Quiet() < followFresh:
-		return errors.New("a shard has only a part of the data of " + now.Source + " so far; repeat the command when it has all")
+		return srv.importer.StartReplication(address)
+	case source.Phase == sm.ReplicationCopying && srv.importer.IdleTime() < copyStallTimeout:
+		return errors.New("a shard has only a part of the data of " + source.Address + " so far; repeat the command when it has all")
 	}
-	return srv.intake.End()
+	return srv.importer.StopReplication()
 }

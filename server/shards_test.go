@@ -17,7 +17,7 @@ func TestConsoleInShard(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if r, err := conn.Do(talk.Patience, "TYPE", "a"); r.Text != "string" {
+	if r, err := conn.Do(talk.Timeout, "TYPE", "a"); r.Text != "string" {
 		t.Errorf("TYPE a = %v, %v", r, err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// slotMetrics are the figures of CLUSTER SLOT-STATS, in the order of the reply. All but the first need cluster-slot-stats-enabled.
+// slotMetrics are the metrics of CLUSTER SLOT-STATS, in the order of the reply. All but the first need cluster-slot-stats-enabled.
 var slotMetrics = [...]string{"key-count", "memory-bytes", "cpu-usec", "network-bytes-in", "network-bytes-out"}
 
 // slotQuery has the arguments of CLUSTER SLOT-STATS.
@@ -25,10 +25,10 @@ type slotQuery struct {
 	limit       int
 }
 
-// slotsShown is the LIMIT of ORDERBY by default.
-const slotsShown = 16
+// slotLimitDefault is the LIMIT of ORDERBY by default.
+const slotLimitDefault = 16
 
-func (q *slotQuery) parse(args [][]byte, metrics []string) (fault resp.Value) {
+func (q *slotQuery) parse(args [][]byte, metrics []string) (errReply resp.Value) {
 	if argv.Is(args[2], "ORDERBY") {
 		return q.parseOrder(args[3:], metrics)
 	}
@@ -47,8 +47,8 @@ func (q *slotQuery) parse(args [][]byte, metrics []string) (fault resp.Value) {
 	return resp.None
 }
 
-func (q *slotQuery) parseOrder(args [][]byte, metrics []string) (fault resp.Value) {
-	*q = slotQuery{last: slot.Count - 1, metric: slices.Index(metrics, strings.ToLower(string(args[0]))), order: -1, limit: slotsShown}
+func (q *slotQuery) parseOrder(args [][]byte, metrics []string) (errReply resp.Value) {
+	*q = slotQuery{last: slot.Count - 1, metric: slices.Index(metrics, strings.ToLower(string(args[0]))), order: -1, limit: slotLimitDefault}
 	if q.metric < 0 {
 		return resp.Error("ERR Unrecognized sort metric for ORDERBY.")
 	}
@@ -82,10 +82,10 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 		stats, metrics = new(diagnostics.SlotStats), metrics[:1]
 	}
 	var q slotQuery
-	if fault := q.parse(args, metrics); !fault.IsNone() {
-		return fault
+	if errReply := q.parse(args, metrics); !errReply.IsNone() {
+		return errReply
 	}
-	return s.Later(func() resp.Value {
+	return s.RunOnPool(func() resp.Value {
 		sizes, err := shards.Measure(srv.machine)
 		if err != nil {
 			return resp.Error(err.Error())
@@ -101,17 +101,17 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 }
 
 type slotRow struct {
-	slot    int
-	figures [len(slotMetrics)]int64
+	slot   int
+	values [len(slotMetrics)]int64
 }
 
 func (q *slotQuery) reply(rows []slotRow, metrics []string) resp.Value {
-	slices.SortStableFunc(rows, func(a, b slotRow) int { return q.order * cmp.Compare(a.figures[q.metric], b.figures[q.metric]) })
+	slices.SortStableFunc(rows, func(a, b slotRow) int { return q.order * cmp.Compare(a.values[q.metric], b.values[q.metric]) })
 	var list []resp.Value
 	for _, row := range rows[:min(len(rows), q.limit)] {
 		var pairs []resp.Value
 		for i, name := range metrics {
-			pairs = append(pairs, resp.BulkString(name), resp.Int(row.figures[i]))
+			pairs = append(pairs, resp.BulkString(name), resp.Int(row.values[i]))
 		}
 		list = append(list, resp.Array(resp.Int(int64(row.slot)), resp.Map(pairs...)))
 	}

@@ -32,7 +32,7 @@ func TestSlotStats(t *testing.T) {
 		{"? SLOTSRANGE 15495 15495", ".* cpu-usec 0 network-bytes-in 0 network-bytes-out 0"},
 	} {
 		line := strings.Replace(step[0], "?", "CLUSTER SLOT-STATS", 1)
-		got := strings.Join(strings.Fields(marks.ReplaceAllString(c.Say(line), "")), " ")
+		got := strings.Join(strings.Fields(marks.ReplaceAllString(c.Run(line), "")), " ")
 		if !regexp.MustCompile("^" + step[1] + "$").MatchString(got) {
 			t.Errorf("%s = %s, want %s", line, got, step[1])
 		}

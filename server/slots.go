@@ -15,35 +15,33 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// With cluster-enabled, clients see each group as a shard of a Redis Cluster: the leader is the master of its slots, and the other nodes are its
-// replicas. Every node takes every command on the slots of its group. A group that is alone has all slots, so it redirects no client, and one
-// command may use keys of several slots.
+// With cluster-enabled, clients see each group as a shard of a Redis Cluster: the leader is the master of its slots, and the other nodes are its replicas. Every node accepts every command on the slots of its group. A group that is not a shard has all slots, so it redirects no client, and one command may use keys of several slots.
 
 var (
-	errNoSlots     = resp.Error("ERR This instance has cluster support disabled")
-	errFixedSlots  = resp.Error("ERR every node has all slots, and they stay there: nodes come, go and lead by RAFT ADD, RAFT REMOVE and RAFT TRANSFER")
-	errKeysOfSlots = resp.Error("ERR keys are not kept by slots: use DBSIZE and SCAN, as every node has them all")
+	errClusterDisabled = resp.Error("ERR This instance has cluster support disabled")
+	errFixedSlots      = resp.Error("ERR every node has all slots, and they stay there: nodes come, go and lead by RAFT ADD, RAFT REMOVE and RAFT TRANSFER")
+	errKeysOfSlots     = resp.Error("ERR keys are not kept by slots: use DBSIZE and SCAN, as every node has them all")
 
 	errShardSlots = resp.Error("ERR shards come and go, and slots move, by RAFT SHARD ADD, REMOVE, BALANCE and MOVE; nodes by RAFT ADD, REMOVE and TRANSFER")
 	errShardKeys  = resp.Error("ERR keys are not kept by slots: use CLUSTER SLOT-STATS and SCAN")
 )
 
-// inCluster returns a handler that runs f if cluster-enabled is set. Otherwise the handler returns exactly the error of a Redis without cluster mode:
+// requireClusterMode returns a handler that runs f if cluster-enabled is set. Otherwise the handler returns exactly the error of a Redis without cluster mode:
 // some clients recognize it by its text, and then go on with a single connection.
-func (srv *Server) inCluster(f run) run {
+func (srv *Server) requireClusterMode(f commandHandler) commandHandler {
 	return func(s *clients.Session, args [][]byte) resp.Value {
-		if !srv.showsCluster() {
-			return errNoSlots
+		if !srv.clusterEnabled() {
+			return errClusterDisabled
 		}
 		return f(s, args)
 	}
 }
 
-func (srv *Server) showsCluster() bool { return srv.conf.Bool("cluster-enabled") }
+func (srv *Server) clusterEnabled() bool { return srv.conf.Bool("cluster-enabled") }
 
 // redisMode returns the server's mode, as HELLO and INFO show it.
 func (srv *Server) redisMode() string {
-	if srv.showsCluster() {
+	if srv.clusterEnabled() {
 		return "cluster"
 	}
 	return "standalone"
@@ -56,36 +54,35 @@ func clusterKeySlot(_ *clients.Session, args [][]byte) resp.Value {
 	return resp.Int(int64(slot.Of(args[2])))
 }
 
-// ownShard describes this group: the master first, and members that do not answer last. While no leader is known, the first voter that answers
-// is shown as the master. So clients find a master that runs, and all nodes name the same one.
+// ownShard describes this group: the master first, and unreachable members last. While no leader is known, the first reachable voter is shown as the master. So clients find a running master, and all nodes name the same one.
 func (srv *Server) ownShard() shards.Group {
 	leader := srv.replica.Leader()
-	var master, voters, learners, silent []shards.Node
+	var master, voters, learners, unreachable []shards.Node
 	for _, m := range srv.group.Members() { // sorted by id
-		n := shards.Node{ID: m.Node, Self: m.Node == srv.replica.ID(), Votes: m.Role == replica.Voter, Applied: srv.replica.Applied()}
+		n := shards.Node{ID: m.Node, Self: m.Node == srv.replica.ID(), IsVoter: m.Role == replica.Voter, Applied: srv.replica.Applied()}
 		n.Host, n.Port = splitAddress(m.Client)
-		n.Plain = srv.clientPort(m.Node, n.Port, false)
-		_, n.Bus = splitAddress(m.Raft)
+		n.PlainPort = srv.clientPort(m.Node, n.Port, false)
+		_, n.RaftPort = splitAddress(m.Raft)
 		leads := leader.Known && leader.ID == m.Node
 		if n.Up = n.Self || leads; !n.Self {
-			h, heard := srv.group.Last(m.Node)
-			n.Up = n.Up || heard && h.Age < members.Fresh && h.KnowsCluster()
-			if n.Applied = h.Applied; heard {
-				n.Heard = srv.clock.Wall().UnixMilli() - h.Age.Milliseconds()
+			h, responded := srv.group.LastStatus(m.Node)
+			n.Up = n.Up || responded && h.Age < members.StatusAgeMax && h.KnowsCluster()
+			if n.Applied = h.Applied; responded {
+				n.LastResponse = srv.clock.Wall().UnixMilli() - h.Age.Milliseconds()
 			}
 		}
 		switch {
 		case leads:
 			master = append(master, n)
-		case n.Up && n.Votes:
+		case n.Up && n.IsVoter:
 			voters = append(voters, n)
 		case n.Up:
 			learners = append(learners, n)
 		default:
-			silent = append(silent, n)
+			unreachable = append(unreachable, n)
 		}
 	}
-	return shards.Group{ID: srv.replica.Cluster(), Term: leader.Term, Led: leader.Known, Nodes: slices.Concat(master, voters, learners, silent)}
+	return shards.Group{ID: srv.replica.Cluster(), Term: leader.Term, HasLeader: leader.Known, Nodes: slices.Concat(master, voters, learners, unreachable)}
 }
 
 // clusterSlots runs CLUSTER SLOTS. It leaves out replicas that do not answer, as Redis does, since clients send reads to all nodes in the reply.
@@ -147,9 +144,9 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 // one node's view.
 func nodeLine(shard *shards.Shard, i int, secure bool) string {
 	n := &shard.Nodes[i]
-	flags, of, link, slots := "slave", clusterID(shard.Nodes[0].ID), "connected", ""
+	flags, masterID, link, slots := "slave", clusterID(shard.Nodes[0].ID), "connected", ""
 	if i == 0 {
-		flags, of, slots = "master", "-", strings.ReplaceAll(shard.Slots.String(), ",", " ")
+		flags, masterID, slots = "master", "-", strings.ReplaceAll(shard.Slots.String(), ",", " ")
 	}
 	if n.Self {
 		flags = "myself," + flags
@@ -157,7 +154,7 @@ func nodeLine(shard *shards.Shard, i int, secure bool) string {
 	if !n.Up {
 		flags, link = flags+",fail?", "disconnected"
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s %s", clusterID(n.ID), n.Host, n.PortFor(secure), n.Bus, flags, of, n.Heard, shard.Term, link, slots))
+	return strings.TrimSpace(fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s %s", clusterID(n.ID), n.Host, n.PortFor(secure), n.RaftPort, flags, masterID, n.LastResponse, shard.Term, link, slots))
 }
 
 func (srv *Server) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {

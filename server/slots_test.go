@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestClusterOfOne: with cluster-enabled a node alone is a cluster of one node, and takes more than Redis' would.
+// TestClusterOfOne: with cluster-enabled, a single node is a cluster of one node, and accepts more commands than Redis would.
 func TestClusterOfOne(t *testing.T) {
 	n := startNode(t, "--cluster-enabled", "yes")
 	c := n.dial(t)
@@ -20,7 +20,7 @@ func TestClusterOfOne(t *testing.T) {
 	c.Contains("INFO cluster", "cluster_enabled:1")
 	c.Contains("CLUSTER INFO", "cluster_state:ok", "cluster_slots_ok:16384", "cluster_known_nodes:1", "cluster_size:1")
 	c.Contains("HELLO", `"cluster"`, `"master"`)
-	c.Contains("CLUSTER SLOTS", "(integer) 16383", strings.Trim(c.Say("CLUSTER MYID"), `"`))
+	c.Contains("CLUSTER SLOTS", "(integer) 16383", strings.Trim(c.Run("CLUSTER MYID"), `"`))
 	for _, line := range []string{"CLUSTER ADDSLOTS 1", "CLUSTER FAILOVER", "CLUSTER MEET 127.0.0.1 7000", "CLUSTER RESET", "CLUSTER SETSLOT 1 STABLE"} {
 		c.Contains(line, "(error) ERR", "RAFT ADD, RAFT REMOVE and RAFT TRANSFER")
 	}
@@ -46,7 +46,7 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	redis, err := process.Start("redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1", port, t.TempDir(), talk.Patience)
+	redis, err := process.Start("redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1", port, t.TempDir(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,8 +58,8 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 	t.Cleanup(func() { conn.Close() })
 	real, ours := &testClient{&talk.Client{T: t, Executor: conn}}, startNode(t, "--cluster-enabled", "yes").dial(t)
 	real.Want("CLUSTER ADDSLOTSRANGE 0 16383", "OK")
-	for start := time.Now(); !strings.Contains(real.Say("CLUSTER INFO"), "cluster_state:ok") && time.Since(start) < talk.Patience; {
-		real.Say("PING")
+	for start := time.Now(); !strings.Contains(real.Run("CLUSTER INFO"), "cluster_state:ok") && time.Since(start) < talk.Timeout; {
+		real.Run("PING")
 	}
 	own := regexp.MustCompile(`[0-9a-f]{40}|_epoch:\d+|:\d+@\d+|0 0 \d+ connected|("port"|"127.0.0.1"|"replication-offset")(=>|\s|\d+[)#])*\(integer\) \d+`)
 	for _, proto := range []int{2, 3} {
@@ -70,7 +70,7 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 		}
 		for _, line := range asRedisCluster {
 			ask := func(c *testClient) string {
-				return own.ReplaceAllString(c.Say(strings.ReplaceAll(line, "{id}", strings.Trim(c.Say("CLUSTER MYID"), `"`))), "$1")
+				return own.ReplaceAllString(c.Run(strings.ReplaceAll(line, "{id}", strings.Trim(c.Run("CLUSTER MYID"), `"`))), "$1")
 			}
 			if want, got := ask(real), ask(ours); got != want {
 				t.Errorf("RESP%d %s = %s, want %s", proto, line, got, want)

@@ -51,8 +51,8 @@ func (n *testNode) untilBlocked(t *testing.T, want int) {
 	talk.Until(t, fmt.Sprint(want, " blocked clients"), func() bool { return n.clients.Count().Blocked == want })
 }
 
-// waiting are clients that send the same command, one after the other, so that they are blocked in this order.
-func (n *testNode) waiting(t *testing.T, count int, command ...string) (list []*wireClient) {
+// blockedClients returns clients that have sent the same command one after another, so that they are blocked in this order.
+func (n *testNode) blockedClients(t *testing.T, count int, command ...string) (list []*wireClient) {
 	t.Helper()
 	before := n.clients.Count().Blocked
 	for i := range count {

@@ -32,7 +32,7 @@ func askCopy(t *testing.T, addr string, lines ...string) (client net.Conn, in *b
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { client.Close() })
-	client.SetDeadline(time.Now().Add(talk.WholeTest))
+	client.SetDeadline(time.Now().Add(talk.ConnTimeout))
 	fmt.Fprintf(client, "%s\r\n", strings.Join(lines, "\r\n"))
 	in = bufio.NewReader(client)
 	for {
@@ -57,7 +57,7 @@ func askCopy(t *testing.T, addr string, lines ...string) (client net.Conn, in *b
 	}
 }
 
-// copyOf is the file of a SYNC; the connection ends behind it.
+// copyOf returns the file of a SYNC; the connection closes after it.
 func copyOf(t *testing.T, addr string, lines ...string) []byte {
 	t.Helper()
 	_, in, _, size := askCopy(t, addr, lines...)
@@ -89,7 +89,7 @@ func fileLines(t *testing.T, file []byte) (lines []string, aux map[string]string
 	return lines, aux
 }
 
-// walk asks a server of any make for all its keys.
+// walk reads all keys of a Redis or Redoubt server.
 func walk(t *testing.T, c *wire.Conn) (lines []string) {
 	t.Helper()
 	do := func(args ...string) wire.Reply {
@@ -109,7 +109,7 @@ func walk(t *testing.T, c *wire.Conn) (lines []string) {
 			}
 			deadline := do("PEXPIRETIME", key.Text).Int
 			encoding := do("OBJECT", "ENCODING", key.Text).Text
-			if encoding == "raw" { // what is short and was appended to is not, when it has been loaded
+			if encoding == "raw" { // a short string that was appended to is no longer raw once it has been loaded
 				encoding = "embstr"
 			}
 			if in70 := map[rdb.Type]string{rdb.List: "quicklist", rdb.Set: "hashtable"}[v.Type]; in70 != "" && encoding == "listpack" {
@@ -174,7 +174,7 @@ func fill(t *testing.T, c *wire.Conn) {
 	}
 }
 
-// TestCopyIsLoadedByRedis: what SYNC gives is what this node has, and what a real server has that starts with it.
+// TestCopyIsLoadedByRedis: the file from SYNC has this node's data, and so does a real server that loads it.
 func TestCopyIsLoadedByRedis(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -278,12 +278,12 @@ func TestCopyIsOfOneRevision(t *testing.T) {
 	}
 }
 
-// TestCopyOfFieldDeadlines is one for Redis 7.4, as 7.0 would not know what to make of them.
+// TestCopyOfFieldDeadlines: such a copy has the format of Redis 7.4, since 7.0 has no field deadlines.
 func TestCopyOfFieldDeadlines(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("HSET h f v g w", "(integer) 2")
-	c.Say("HPEXPIREAT h 4000000000000 FIELDS 1 f")
+	c.Run("HPEXPIREAT h 4000000000000 FIELDS 1 f")
 	file := copyOf(t, n.addr, "REPLCONF rdb-only 1", "SYNC")
 	lines, _ := fileLines(t, file)
 	if !bytes.HasPrefix(file, []byte("REDIS0012")) || len(lines) != 1 || !strings.Contains(lines[0], "4000000000000") {
@@ -291,7 +291,7 @@ func TestCopyOfFieldDeadlines(t *testing.T) {
 	}
 }
 
-// TestSlowCopy: a client that takes its time holds no memory, one that goes away nothing at all.
+// TestSlowCopy: a slow client occupies no memory, and one that disconnects occupies nothing.
 func TestSlowCopy(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -313,8 +313,8 @@ func TestSlowCopy(t *testing.T) {
 	}
 	c.Contains("CLIENT LIST TYPE replica", "flags=S")
 	c.Contains("INFO stats", "sync_full:1\r\n")
-	if held := n.exports.held(); held != 0 {
-		t.Errorf("revision %d is held for it", held)
+	if pinned := n.exports.oldestPinned(); pinned != 0 {
+		t.Errorf("revision %d is held for it", pinned)
 	}
 	if took := n.clients.Count().Bytes - before; took > 512<<10 { // two pieces
 		t.Errorf("it takes %d bytes", took)
@@ -327,7 +327,7 @@ func TestSlowCopy(t *testing.T) {
 	talk.Until(t, "no copy is being made or sent", func() bool {
 		n.exports.mu.Lock()
 		defer n.exports.mu.Unlock()
-		return len(n.exports.list) == 0
+		return len(n.exports.active) == 0
 	})
 	left, err := filepath.Glob(filepath.Join(n.conf.String("dir"), exportPrefix+"*"))
 	if err != nil || len(left) > 0 {
@@ -335,8 +335,7 @@ func TestSlowCopy(t *testing.T) {
 	}
 }
 
-// TestCopyForNobody: a client that goes away while its file is made ends that.
-func TestCopyForNobody(t *testing.T) {
+func TestCopyIsCancelledOnDisconnect(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SET a b", "OK")
@@ -352,7 +351,7 @@ func TestCopyForNobody(t *testing.T) {
 	running := func() (x *export) {
 		n.exports.mu.Lock()
 		defer n.exports.mu.Unlock()
-		for x = range n.exports.list {
+		for x = range n.exports.active {
 		}
 		return x
 	}
@@ -375,11 +374,11 @@ func TestCopyForNobody(t *testing.T) {
 	c.Want("GET a", `"b"`)
 }
 
-// TestCopyHoldsHistory: while a file is made the leader does not let compaction pass its revision, within bounds.
-func TestCopyHoldsHistory(t *testing.T) {
+// TestCopyPinsHistory: while a file is made the leader does not let compaction pass its revision, within bounds.
+func TestCopyPinsHistory(t *testing.T) {
 	t.Parallel()
-	const kept = 100
-	n := startNode(t, "--history-max-changes", strconv.Itoa(kept))
+	const retained = 100
+	n := startNode(t, "--history-max-changes", strconv.Itoa(retained))
 	c := n.dial(t)
 	write := func(changes int) {
 		for range changes {
@@ -396,23 +395,23 @@ func TestCopyHoldsHistory(t *testing.T) {
 	if err := n.exports.add(x); err != nil {
 		t.Fatal(err)
 	}
-	n.exports.hold(x, 10)
-	write(kept)
+	n.exports.pin(x, 10)
+	write(retained)
 	talk.Until(t, "compaction comes up to it", func() bool { return compacted() >= 9 })
-	write(kept - 20)
-	n.chores.round()
-	write(1) // behind what retain proposed
+	write(retained - 20)
+	n.maintenance.runHousekeeping()
+	write(1) // ordered after the compaction that was proposed
 	if got := compacted(); got > 10 {
 		t.Errorf("compacted %d while a copy is made of 10", got)
 	}
-	write(kept)
+	write(retained)
 	talk.Until(t, "there is too much history", func() bool { return compacted() > 10 })
 	n.exports.remove(x)
-	talk.Until(t, "nothing is held", func() bool { return compacted() >= 10+2*kept-20 })
+	talk.Until(t, "nothing is held", func() bool { return compacted() >= 10+2*retained-20 })
 }
 
-// TestNobodyFollows: a replica that wants the stream of commands is told that there is none, before it throws away what it has.
-func TestNobodyFollows(t *testing.T) {
+// TestRedisReplicasAreRefused: a replica that asks for the command stream is refused before it discards its own data.
+func TestRedisReplicasAreRefused(t *testing.T) {
 	n := startNode(t)
 	for _, c := range []struct{ line, want string }{
 		{"REPLCONF capa eof capa psync2", "+ OK"},

@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	offMax = 5 * time.Second // TIME has whole seconds, and a machine may be busy
+	clockErrorMax = 5 * time.Second // TIME has whole seconds, and a machine may be busy
 )
 
 // groupNode is a member of a group in this process, with a wall clock of its own.
 type groupNode struct {
 	*Server
-	port    int
-	dir     string
-	options []string      // that openAll gives it
-	wrong   time.Duration // how far its wall clock is off
-	log     io.Writer     // nil: nobody reads it
-	waits   time.Duration // Options.Recognition
+	port        int
+	dir         string
+	options     []string      // that openAll gives it
+	clockOffset time.Duration // how far its wall clock is off
+	log         io.Writer     // nil discards the log
+	recognition time.Duration // Options.Recognition
 }
 
 // newGroupNode is one that is yet to be opened.
@@ -48,8 +48,8 @@ func (n *groupNode) open(t *testing.T, options ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), nil)), Version: "test", Recognition: n.waits, Fatal: func(reason string) { t.Error(reason) },
-		Wall: func() time.Time { return time.Now().Add(n.wrong) }})
+	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), nil)), Version: "test", Recognition: n.recognition, Fatal: func(reason string) { t.Error(reason) },
+		Wall: func() time.Time { return time.Now().Add(n.clockOffset) }})
 	if err != nil {
 		t.Error(err)
 	}
@@ -57,12 +57,12 @@ func (n *groupNode) open(t *testing.T, options ...string) {
 
 func (n *groupNode) do(t *testing.T, line string) wire.Reply {
 	t.Helper()
-	c, err := wire.Dial(n.addr(), talk.Patience)
+	c, err := wire.Dial(n.addr(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.Deadline(time.Now().Add(talk.Patience))
+	c.Deadline(time.Now().Add(talk.Timeout))
 	r, _ := c.Do(strings.Fields(line)...)
 	return r
 }
@@ -77,11 +77,11 @@ func openAll(t *testing.T, nodes []*groupNode) {
 			done <- struct{}{}
 		}()
 	}
-	late := time.After(talk.Patience)
+	lag := time.After(talk.Timeout)
 	for range nodes {
 		select {
 		case <-done:
-		case <-late:
+		case <-lag:
 			t.Error("a node waits for others without end")
 		}
 		if t.Failed() {
@@ -90,7 +90,7 @@ func openAll(t *testing.T, nodes []*groupNode) {
 	}
 }
 
-// formGroup is three voters, of which each has its clock as wrong as said. They end with the test, or closeAll.
+// formGroup starts three voters whose clocks have the given offsets. They are closed at the end of the test, or by closeAll.
 func formGroup(t *testing.T, wrong ...time.Duration) (nodes []*groupNode, closeAll func()) {
 	t.Helper()
 	closeAll = func() {
@@ -103,7 +103,7 @@ func formGroup(t *testing.T, wrong ...time.Duration) (nodes []*groupNode, closeA
 	}
 	for _, by := range wrong {
 		n := newGroupNode(t)
-		n.wrong = by
+		n.clockOffset = by
 		nodes = append(nodes, n)
 	}
 	t.Cleanup(closeAll) // before the directories go
@@ -121,8 +121,7 @@ func formGroup(t *testing.T, wrong ...time.Duration) (nodes []*groupNode, closeA
 	return nodes, closeAll
 }
 
-// TestClocksApart has a node whose wall clock is an hour fast lead, while the group works and after all of it was down:
-// no key ends early.
+// TestClocksApart makes a node whose wall clock is an hour fast the leader, in a running group and after a restart of all members. No key expires early.
 func TestClocksApart(t *testing.T) {
 	t.Parallel()
 	nodes, closeAll := formGroup(t, 0, time.Hour, 0)
@@ -132,7 +131,7 @@ func TestClocksApart(t *testing.T) {
 		t.Helper()
 		talk.Until(t, "the fast one leads", func() bool {
 			nodes[2].do(t, "RAFT TRANSFER "+fast.addr())
-			return fast.leads() && fast.chores.tookTerm.Load() == fast.replica.Leader().Term
+			return fast.isLeader() && fast.maintenance.takeoverTerm.Load() == fast.replica.Leader().Term
 		})
 		for i, n := range nodes {
 			if got := n.do(t, "GET k").String(); got != `"v"` {
@@ -140,7 +139,7 @@ func TestClocksApart(t *testing.T) {
 			}
 			now := n.do(t, "TIME").Elems[0].Text
 			at, err := strconv.ParseInt(now, 10, 64)
-			if off := time.Since(time.Unix(at, 0)); err != nil || off > offMax || off < -offMax {
+			if off := time.Since(time.Unix(at, 0)); err != nil || off > clockErrorMax || off < -clockErrorMax {
 				t.Errorf("node %d: TIME is %s off (%v)", i, off, err)
 			}
 		}
@@ -151,8 +150,7 @@ func TestClocksApart(t *testing.T) {
 	lead()
 }
 
-// TestEstimatesStayTogether: a member whose oscillator is fast is not pulled back by the log, which only pushes forward; so it follows the
-// leader's estimate, or log time would leap when it proposes something again.
+// TestEstimatesStayTogether: the log only moves a clock forward, so a member with a fast oscillator must track the leader's estimate. Otherwise log time would jump at its next proposal.
 func TestEstimatesStayTogether(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, time.Hour, -time.Hour)
@@ -160,7 +158,7 @@ func TestEstimatesStayTogether(t *testing.T) {
 	talk.Until(t, "a leader that others hear", func() bool {
 		for _, n := range nodes {
 			switch {
-			case n.leads():
+			case n.isLeader():
 				leader = n
 			default:
 				follower = n
@@ -169,13 +167,13 @@ func TestEstimatesStayTogether(t *testing.T) {
 		if leader == nil || leader == follower {
 			return false
 		}
-		h, ok := follower.group.News(leader.replica.ID())
+		h, ok := follower.group.RecentStatus(leader.replica.ID())
 		return ok && h.Live
 	})
 	const ahead, near = 100 * time.Millisecond, 30 * time.Millisecond
 	follower.clock.Observe((leader.clock.Nanos() + int64(ahead)) / int64(time.Millisecond))
 	for range 2 * ahead.Milliseconds() { // seconds
-		follower.group.KeepTime(time.Second)
+		follower.group.SlewClock(time.Second)
 	}
 	if off := time.Duration(follower.clock.Nanos() - leader.clock.Nanos()); off > near {
 		t.Errorf("%s ahead of the leader, after so many seconds", off)

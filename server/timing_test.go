@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// TestGroupSettings: what one member is told of memory and of Raft's timing holds for all, also for one that joins or starts again.
+// TestGroupSettings: memory limits and Raft timing that are set on one member apply to all, including members that join or restart.
 func TestGroupSettings(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)
@@ -25,14 +25,14 @@ func TestGroupSettings(t *testing.T) {
 		return view.Bytes("maxmemory") == 100<<20 && view.String("maxmemory-policy") == "allkeys-lru" && view.Int("heartbeat-interval") == 60 && view.Int("election-timeout") == 700
 	}
 	talk.Until(t, "the other has it too", func() bool { return has(nodes[0]) })
-	late := newGroupNode(t)
-	late.open(t, "--join", nodes[0].addr(), "--maxmemory", "1mb", "--maxmemory-policy", "volatile-ttl")
-	t.Cleanup(func() { late.Close() })
-	if !has(late) {
-		t.Errorf("one that joins has maxmemory %s", late.conf.String("maxmemory"))
+	lag := newGroupNode(t)
+	lag.open(t, "--join", nodes[0].addr(), "--maxmemory", "1mb", "--maxmemory-policy", "volatile-ttl")
+	t.Cleanup(func() { lag.Close() })
+	if !has(lag) {
+		t.Errorf("one that joins has maxmemory %s", lag.conf.String("maxmemory"))
 	}
-	if late.group.Origin.Timing != want {
-		t.Errorf("Raft of one that joins was started with %v, want %v", late.group.Origin.Timing, want)
+	if lag.group.Origin.Timing != want {
+		t.Errorf("Raft of one that joins was started with %v, want %v", lag.group.Origin.Timing, want)
 	}
 	talk.Until(t, "the file of the first", func() bool {
 		text, err := os.ReadFile(filepath.Join(nodes[0].dir, datadir.Members))

@@ -71,7 +71,7 @@ func TestMembersOverTLS(t *testing.T) {
 	}
 	for what, config := range map[string]*tls.Config{"none": {}, "another's": strange} {
 		config.InsecureSkipVerify = true
-		if err := knock(t, n.group.Own.Raft, config); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		if err := tryHandshake(t, n.group.Own.Raft, config); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the Raft transport takes a certificate of %s: %v", what, err)
 		}
 	}
@@ -79,7 +79,7 @@ func TestMembersOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := knock(t, n.group.Own.Raft, good); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := tryHandshake(t, n.group.Own.Raft, good); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the Raft transport refuses a member: %v", err)
 	}
 }
@@ -93,14 +93,14 @@ func serveOverTLS(t *testing.T, ours *members.Group, nodes []*groupNode) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r, err := c.Do(talk.Patience, strings.Fields(line)...); err != nil || r.Text != []string{"OK", "v", "v"}[i] {
+		if r, err := c.Do(talk.Timeout, strings.Fields(line)...); err != nil || r.Text != []string{"OK", "v", "v"}[i] {
 			t.Errorf("node %d: %s = %v, %v", i, line, r, err)
 		}
 		c.Close()
 	}
 }
 
-// TestInitialClusterOverTLS starts three at once with the same words: they wait for each other on the ports for TLS.
+// TestInitialClusterOverTLS starts three nodes at once with the same options: they wait for each other on their TLS ports.
 func TestInitialClusterOverTLS(t *testing.T) {
 	t.Parallel()
 	for _, plain := range []bool{false, true} {
@@ -131,8 +131,8 @@ func TestInitialClusterOverTLS(t *testing.T) {
 	}
 }
 
-// knock connects and waits a moment for the other side's verdict on the certificate.
-func knock(t *testing.T, address string, config *tls.Config) error {
+// tryHandshake connects, and waits briefly to see whether the server rejects the certificate.
+func tryHandshake(t *testing.T, address string, config *tls.Config) error {
 	t.Helper()
 	conn, err := tls.Dial("tcp", address, config)
 	if err != nil {
@@ -161,7 +161,7 @@ func TestAllowedNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := knock(t, n.group.Own.Raft, config); errors.Is(err, os.ErrDeadlineExceeded) != taken {
+		if err := tryHandshake(t, n.group.Own.Raft, config); errors.Is(err, os.ErrDeadlineExceeded) != taken {
 			t.Errorf("with %s allowed: %v, want a connection: %v", names, err, taken)
 		}
 		const alarm = "\"Alarm CERTIFICATE\" member=127.0.0.1 reason="

@@ -19,9 +19,9 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-const here = "127.0.0.1"
+const loopbackIP = "127.0.0.1"
 
-// secureNode is a node with a port for TLS, on which clients show certificates of the authority that its own is by.
+// secureNode is a node with a TLS port. Its clients need a certificate from the same authority as its own.
 type secureNode struct {
 	*testNode
 	*testClient // over the plain port
@@ -35,13 +35,13 @@ func startSecure(t *testing.T) *secureNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id := certs.NewAuthority(t).Issue(t, here)
+	id := certs.NewAuthority(t).Issue(t, loopbackIP)
 	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file", id.By.File)
-	return &secureNode{n, n.dial(t), id, here + ":" + strconv.Itoa(port)}
+	return &secureNode{n, n.dial(t), id, loopbackIP + ":" + strconv.Itoa(port)}
 }
 
-// as is how a client speaks TLS that trusts an authority and shows a certificate, if any.
-func as(shows *certs.Identity, trusts *x509.CertPool) *tls.Config {
+// clientTLS returns the configuration of a client that trusts an authority and optionally presents a certificate.
+func clientTLS(shows *certs.Identity, trusts *x509.CertPool) *tls.Config {
 	c := &tls.Config{RootCAs: trusts}
 	if shows != nil {
 		c.Certificates = []tls.Certificate{shows.Pair}
@@ -49,7 +49,7 @@ func as(shows *certs.Identity, trusts *x509.CertPool) *tls.Config {
 	return c
 }
 
-// ping is one new connection, and what becomes of it.
+// ping opens a new connection and sends PING.
 func (n *secureNode) ping(config *tls.Config) (resumed bool, err error) {
 	c, err := tls.Dial("tcp", n.port, config)
 	if err != nil {
@@ -57,7 +57,7 @@ func (n *secureNode) ping(config *tls.Config) (resumed bool, err error) {
 	}
 	defer c.Close()
 	w := wire.New(c)
-	w.Deadline(time.Now().Add(talk.Patience))
+	w.Deadline(time.Now().Add(talk.Timeout))
 	r, err := w.Do("PING")
 	if err == nil && r.Text != "PONG" {
 		err = fmt.Errorf("PING = %s", r)
@@ -72,17 +72,16 @@ func (n *secureNode) served(t *testing.T, what string, want bool, config *tls.Co
 	}
 }
 
-// TestTLSChanges: new connections are accepted by what CONFIG SET has made of the settings. Files that cannot be used are refused as Redis refuses them, and then
-// all is as it was.
+// TestTLSChanges: new connections use the settings of the latest CONFIG SET. Unusable files are refused as in Redis, and then nothing changes.
 func TestTLSChanges(t *testing.T) {
 	n := startSecure(t)
 	first, other := n.id.By, certs.NewAuthority(t)
-	mine, theirs := first.Issue(t, here), other.Issue(t, here)
+	mine, theirs := first.Issue(t, loopbackIP), other.Issue(t, loopbackIP)
 	for _, c := range []struct{ set, culprit string }{
 		{"tls-cert-file /none", "tls-cert-file"},
 		{"tls-key-file " + n.id.CertFile, "tls-key-file"},
 		{"maxclients 999 tls-key-file /none tls-cert-file " + theirs.CertFile, "tls-key-file"},
-		{"tls-cert-file " + theirs.CertFile, "tls-cert-file"}, // whose key is another
+		{"tls-cert-file " + theirs.CertFile, "tls-cert-file"}, // which does not match the key
 		{`tls-cert-file ""`, "tls-cert-file"},
 		{"tls-ca-cert-file /none", "tls-ca-cert-file"},
 		{"tls-ca-cert-file " + n.id.KeyFile, "tls-ca-cert-file"},
@@ -90,16 +89,16 @@ func TestTLSChanges(t *testing.T) {
 		{"tls-protocols TLSv9", "tls-protocols"},
 		{"tls-client-cert-file /none tls-client-key-file /none", "tls-client-cert-file"},
 	} {
-		before := n.Say("CONFIG GET tls-*")
+		before := n.Run("CONFIG GET tls-*")
 		n.Want("CONFIG SET "+c.set, "(error) ERR CONFIG SET failed (possibly related to argument '"+c.culprit+"') - Unable to update TLS configuration. Check server logs.")
 		n.Want("CONFIG GET tls-*", before)
-		n.served(t, "after "+c.set, true, as(mine, first.Pool))
+		n.served(t, "after "+c.set, true, clientTLS(mine, first.Pool))
 	}
-	if got := n.Say("CONFIG GET maxclients"); got != "1) \"maxclients\"\n2) \"10000\"" {
+	if got := n.Run("CONFIG GET maxclients"); got != "1) \"maxclients\"\n2) \"10000\"" {
 		t.Errorf("of a refused CONFIG SET something is in force: %s", got)
 	}
 
-	old := as(mine, first.Pool)
+	old := clientTLS(mine, first.Pool)
 	old.MaxVersion = tls.VersionTLS12
 	n.served(t, "TLSv1.2", true, old)
 	n.Want("CONFIG SET tls-protocols TLSv1.3", "OK")
@@ -107,20 +106,20 @@ func TestTLSChanges(t *testing.T) {
 	n.Want(`CONFIG SET tls-protocols ""`, "OK")
 	n.served(t, "TLSv1.2 again", true, old)
 
-	n.served(t, "nobody", false, as(nil, first.Pool))
+	n.served(t, "nobody", false, clientTLS(nil, first.Pool))
 	n.Want("CONFIG SET tls-auth-clients optional", "OK")
-	n.served(t, "nobody where certificates are optional", true, as(nil, first.Pool))
-	n.served(t, "a stranger where certificates are optional", false, as(theirs, first.Pool))
+	n.served(t, "nobody where certificates are optional", true, clientTLS(nil, first.Pool))
+	n.served(t, "a stranger where certificates are optional", false, clientTLS(theirs, first.Pool))
 	n.Want("CONFIG SET tls-auth-clients yes", "OK")
-	n.served(t, "nobody again", false, as(nil, first.Pool))
+	n.served(t, "nobody again", false, clientTLS(nil, first.Pool))
 
-	n.id.Renew(t, other, here)
-	n.served(t, "before the new certificate is read", true, as(mine, first.Pool))
+	n.id.Renew(t, other, loopbackIP)
+	n.served(t, "before the new certificate is read", true, clientTLS(mine, first.Pool))
 	n.Want("CONFIG SET tls-cert-file "+n.id.CertFile, "OK") // the same name
-	n.served(t, "who does not trust the new certificate", false, as(mine, first.Pool))
-	n.served(t, "who does", true, as(mine, other.Pool))
+	n.served(t, "who does not trust the new certificate", false, clientTLS(mine, first.Pool))
+	n.served(t, "who does", true, clientTLS(mine, other.Pool))
 
-	again := as(mine, other.Pool)
+	again := clientTLS(mine, other.Pool)
 	again.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	for _, want := range []bool{false, true} {
 		if resumed, err := n.ping(again); err != nil || resumed != want {
@@ -129,11 +128,10 @@ func TestTLSChanges(t *testing.T) {
 	}
 	n.Want("CONFIG SET tls-ca-cert-file "+other.File, "OK")
 	n.served(t, "who is not trusted any more, by an old session", false, again)
-	n.served(t, "who is trusted now", true, as(theirs, other.Pool))
+	n.served(t, "who is trusted now", true, clientTLS(theirs, other.Pool))
 }
 
-// TestTLSWithoutPort: without a port for TLS nobody needs the files yet, and Redis does not look at them.
-// TestTLSAddress: the log of a node says where it is reached.
+// TestTLSAddress: a node logs its TLS address.
 func TestTLSAddress(t *testing.T) {
 	n := startSecure(t)
 	if got, want := n.Addresses(), []string{"tcp://" + n.addr, "tls://" + n.port}; !slices.Equal(got, want) {
@@ -147,21 +145,21 @@ func TestTLSWithoutPort(t *testing.T) {
 	c.Want("CONFIG GET tls-protocols", "1) \"tls-protocols\"\n2) \"TLSv9\"")
 }
 
-// TestTLSRotation replaces authority and certificates a few times under clients: neither connected clients notice, nor those that connect meanwhile.
+// TestTLSRotation replaces the authority and the certificates several times under load. Neither existing nor new connections fail.
 func TestTLSRotation(t *testing.T) {
 	t.Parallel()
 	const rounds, clients = 4, 3
 	n := startSecure(t)
 	n.Want("SET k v", "OK")
-	var now atomic.Pointer[tls.Config] // what clients that connect go by
-	now.Store(as(n.id.By.Issue(t, here), n.id.By.Pool))
+	var now atomic.Pointer[tls.Config] // the configuration for new connections
+	now.Store(clientTLS(n.id.By.Issue(t, loopbackIP), n.id.By.Pool))
 	ended := make(chan struct{})
 	var all sync.WaitGroup
 	var done [clients]atomic.Int64
 	for i := range clients {
-		all.Go(func() { n.stayAndReturn(t, &now, &done[i], ended) })
+		all.Go(func() { n.pingRepeatedly(t, &now, &done[i], ended) })
 	}
-	// settle returns when every client goes by what was stored before.
+	// settle returns when every client uses the configuration that was stored last.
 	settle := func() {
 		t.Helper()
 		for i := range done {
@@ -178,20 +176,20 @@ func TestTLSRotation(t *testing.T) {
 		if pem, err := os.ReadFile(bundle); err != nil || !both.AppendCertsFromPEM(pem) {
 			t.Fatal(err)
 		}
-		now.Store(as(next.Issue(t, here), both))
-		n.id.Renew(t, next, here)
+		now.Store(clientTLS(next.Issue(t, loopbackIP), both))
+		n.id.Renew(t, next, loopbackIP)
 		settle()
 		n.Want("CONFIG SET tls-cert-file "+n.id.CertFile+" tls-key-file "+n.id.KeyFile, "OK")
 		settle()
 		n.Want("CONFIG SET tls-ca-cert-file "+next.File, "OK")
-		n.served(t, "who was trusted before", false, as(last.Issue(t, here), next.Pool))
+		n.served(t, "who was trusted before", false, clientTLS(last.Issue(t, loopbackIP), next.Pool))
 	}
 	close(ended)
 	all.Wait()
 }
 
-// stayAndReturn asks on one connection all the time, and on a new one each time; done counts the latter.
-func (n *secureNode) stayAndReturn(t *testing.T, by *atomic.Pointer[tls.Config], done *atomic.Int64, ended <-chan struct{}) {
+// pingRepeatedly keeps sending PING on one lasting connection, and on a new one each time; done counts the latter.
+func (n *secureNode) pingRepeatedly(t *testing.T, by *atomic.Pointer[tls.Config], done *atomic.Int64, ended <-chan struct{}) {
 	c, err := tls.Dial("tcp", n.port, by.Load())
 	if err != nil {
 		t.Error(err)
@@ -205,7 +203,7 @@ func (n *secureNode) stayAndReturn(t *testing.T, by *atomic.Pointer[tls.Config],
 			return
 		default:
 		}
-		stays.Deadline(time.Now().Add(talk.Patience))
+		stays.Deadline(time.Now().Add(talk.Timeout))
 		if r, err := stays.Do("GET", "k"); err != nil || r.Text != "v" {
 			t.Errorf("who is connected: %v, %v", r, err)
 			return

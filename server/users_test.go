@@ -11,22 +11,22 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// as is a connection to a node, logged in.
-func (n *groupNode) as(t *testing.T, user, password string) *wire.Conn {
+// loginAs returns an authenticated connection to the node.
+func (n *groupNode) loginAs(t *testing.T, user, password string) *wire.Conn {
 	t.Helper()
-	c, err := wire.Dial(n.addr(), talk.Patience)
+	c, err := wire.Dial(n.addr(), talk.Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.Deadline(time.Now().Add(talk.WholeTest))
+	c.Deadline(time.Now().Add(talk.ConnTimeout))
 	if r, err := c.Do("AUTH", user, password); err != nil {
 		t.Fatalf("AUTH %s: %s, %v", user, r, err)
 	}
 	return c
 }
 
-func gives(t *testing.T, c *wire.Conn, want, line string) {
+func expectReply(t *testing.T, c *wire.Conn, want, line string) {
 	t.Helper()
 	r, err := c.Do(strings.Fields(line)...)
 	if got := r.String(); !strings.Contains(got, want) {
@@ -34,29 +34,28 @@ func gives(t *testing.T, c *wire.Conn, want, line string) {
 	}
 }
 
-// TestUsersOfAGroup: what one member is told of users counts on all of them, behind a restart too, and ends the connections of a user that is gone. The members go on
-// asking each other when the default user is off.
+// TestUsersOfAGroup: a change of users on one member applies to all, survives a restart, and closes the connections of a deleted user. Members can still query each other when the default user is off.
 func TestUsersOfAGroup(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0, 0)
-	admin := nodes[0].as(t, "default", "any")
-	gives(t, admin, "OK", "ACL SETUSER app on >pw ~app:* +@read +@write +eval +eval_ro +@transaction +acl|whoami")
+	admin := nodes[0].loginAs(t, "default", "any")
+	expectReply(t, admin, "OK", "ACL SETUSER app on >pw ~app:* +@read +@write +eval +eval_ro +@transaction +acl|whoami")
 	talk.Until(t, "a user on all members", func() bool { return nodes[1].users.Find("app") != nil && nodes[2].users.Find("app") != nil })
-	app := nodes[2].as(t, "app", "pw")
-	gives(t, app, "OK", "SET app:1 x")
-	gives(t, app, "NOPERM", "SET other x")
-	gives(t, app, "can't access at least one of the keys", "EVAL return(redis.call('set','other',1)) 0")
-	gives(t, app, "OK", "EVAL return(redis.call('set','app:2',1)) 0")
-	gives(t, app, "OK", "MULTI")
-	gives(t, app, "QUEUED", "EVAL return(redis.pcall('set','other',1)) 0")
-	gives(t, app, "QUEUED", "EVAL_RO return(redis.pcall('get','other')) 0")
+	app := nodes[2].loginAs(t, "app", "pw")
+	expectReply(t, app, "OK", "SET app:1 x")
+	expectReply(t, app, "NOPERM", "SET other x")
+	expectReply(t, app, "can't access at least one of the keys", "EVAL return(redis.call('set','other',1)) 0")
+	expectReply(t, app, "OK", "EVAL return(redis.call('set','app:2',1)) 0")
+	expectReply(t, app, "OK", "MULTI")
+	expectReply(t, app, "QUEUED", "EVAL return(redis.pcall('set','other',1)) 0")
+	expectReply(t, app, "QUEUED", "EVAL_RO return(redis.pcall('get','other')) 0")
 	if r, err := app.Do("EXEC"); err != nil || strings.Count(r.String(), "can't access at least one of the keys") != 2 {
 		t.Errorf("scripts in a transaction answer %s, %v", r, err)
 	}
 
-	gives(t, admin, "OK", "ACL SETUSER root on >secret ~* &* +@all")
-	root := nodes[0].as(t, "root", "secret")
-	gives(t, root, "OK", "ACL SETUSER default off")
+	expectReply(t, admin, "OK", "ACL SETUSER root on >secret ~* &* +@all")
+	root := nodes[0].loginAs(t, "root", "secret")
+	expectReply(t, root, "OK", "ACL SETUSER default off")
 	talk.Until(t, "a key of the members' own", func() bool {
 		for _, n := range nodes {
 			if n.users.MembersKey() == "" {
@@ -67,11 +66,11 @@ func TestUsersOfAGroup(t *testing.T) {
 	})
 	nodes[1].Close()
 	nodes[1].open(t)
-	gives(t, nodes[1].as(t, "app", "pw"), "app", "ACL WHOAMI")
+	expectReply(t, nodes[1].loginAs(t, "app", "pw"), "app", "ACL WHOAMI")
 	talk.Until(t, "members that hear each other", func() bool {
 		for _, n := range nodes {
 			for _, other := range nodes {
-				if _, there := n.group.News(other.replica.ID()); other != n && !there {
+				if _, there := n.group.RecentStatus(other.replica.ID()); other != n && !there {
 					return false
 				}
 			}
@@ -79,14 +78,14 @@ func TestUsersOfAGroup(t *testing.T) {
 		return true
 	})
 
-	gives(t, root, "1", "ACL DELUSER app")
+	expectReply(t, root, "1", "ACL DELUSER app")
 	talk.Until(t, "the end of its connections", func() bool {
 		_, err := app.Do("PING")
 		return err != nil && !strings.HasPrefix(err.Error(), "NOPERM")
 	})
 }
 
-// TestPasswordOfTheGroup: requirepass of one member protects all of them, whether a start or CONFIG SET says it.
+// TestPasswordOfTheGroup: requirepass on one member protects all of them, whether it is set at startup or by CONFIG SET.
 func TestPasswordOfTheGroup(t *testing.T) {
 	t.Parallel()
 	first, second := newGroupNode(t), newGroupNode(t)
@@ -98,10 +97,10 @@ func TestPasswordOfTheGroup(t *testing.T) {
 		t.Fatal(got)
 	}
 	talk.Until(t, "a password on the other member", func() bool { return strings.HasPrefix(second.do(t, "GET a").String(), "(error) NOAUTH") })
-	gives(t, second.as(t, "default", "secret"), "OK", "CONFIG SET requirepass other")
+	expectReply(t, second.loginAs(t, "default", "secret"), "OK", "CONFIG SET requirepass other")
 	talk.Until(t, "another password on the first", func() bool { return !first.users.Default().Admits([]byte("secret")) })
 	second.Close()
-	second.open(t, "--requirepass", "secret") // of before
+	second.open(t, "--requirepass", "secret") // the old password
 	if !second.users.Default().Admits([]byte("other")) {
 		t.Error("a start with a password that was replaced since brings it back")
 	}
@@ -110,7 +109,7 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	talk.Until(t, "a new password by a start", func() bool { return first.users.Default().Admits([]byte("new")) })
 }
 
-// TestUsersOfAFile: the words of a file count once, and changes since outlive a restart with the same file.
+// TestUsersOfAFile: the users of a file are applied once, and later changes survive a restart with the same file.
 func TestUsersOfAFile(t *testing.T) {
 	t.Parallel()
 	n := newGroupNode(t)
@@ -126,7 +125,7 @@ func TestUsersOfAFile(t *testing.T) {
 			n.Close()
 		}
 		n.open(t, "--aclfile", file)
-		return n.as(t, "default", "any")
+		return n.loginAs(t, "default", "any")
 	}
 	t.Cleanup(func() { n.Close() })
 	users := func(c *wire.Conn, want string) {
@@ -137,14 +136,14 @@ func TestUsersOfAFile(t *testing.T) {
 	}
 	c := start("user a on >pw +@all ~*\n")
 	users(c, `["a" "default"]`)
-	gives(t, c, "OK", "ACL SETUSER b on +@string +get -@geo")
+	expectReply(t, c, "OK", "ACL SETUSER b on +@string +get -@geo")
 	c = start("")
 	users(c, `["a" "b" "default"]`)
-	gives(t, c, "OK", "ACL SAVE")
-	gives(t, c, "1", "ACL DELUSER a")
+	expectReply(t, c, "OK", "ACL SAVE")
+	expectReply(t, c, "1", "ACL DELUSER a")
 	c = start("")
 	users(c, `["b" "default"]`)
-	gives(t, c, "OK", "ACL LOAD")
+	expectReply(t, c, "OK", "ACL LOAD")
 	users(c, `["a" "b" "default"]`)
 	users(start("user c on\n"), `["c" "default"]`)
 }

@@ -9,25 +9,24 @@ import (
 )
 
 const (
-	// slotWeight is how many bytes a slot counts for in addition to its keys. So a cluster with few data divides the slots evenly.
+	// slotWeight is how many bytes a slot counts for in addition to its keys, so that a cluster with little data divides the slots evenly.
 	slotWeight = 64
-	// evenEnough: a shard gives nothing away while it has less than its share and 1/evenEnough of that.
-	evenEnough = 100
+	// A shard gives no slots away unless it exceeds its share by more than 1/toleranceDivisor.
+	toleranceDivisor = 100
 )
 
-// holding is a shard in a plan.
-type holding struct {
-	slots   slot.Set // that it has, or has asked for
-	leaving bool
-	gets    slot.Set
-	bytes   int64
+// shardPlan is one shard's part in a rebalancing plan.
+type shardPlan struct {
+	slots    slot.Set // the slots that it owns or has requested
+	leaving  bool
+	incoming slot.Set
+	bytes    int64
 }
 
-// plan decides which slots each shard gets. Shards that leave give all of theirs; with even, the others give what is above their share. They
-// give from the end, and one shard is filled after the other, so that ranges stay long.
-func plan(list []holding, sizes []Size, even bool) {
+// plan decides which slots each shard gets. Leaving shards give up all their slots; if even is set, the others give up what exceeds their share. Slots are taken from the end, and one shard is filled after the other, so that ranges stay long.
+func plan(list []shardPlan, sizes []Size, even bool) {
 	var total int64
-	var staying []*holding
+	var staying []*shardPlan
 	for i := range list {
 		h := &list[i]
 		for first, last := range h.slots.Ranges() {
@@ -40,10 +39,10 @@ func plan(list []holding, sizes []Size, even bool) {
 		}
 	}
 	share := total / int64(len(staying))
-	var to *holding
+	var to *shardPlan
 	for i := range list {
 		from := &list[i]
-		if !from.leaving && (!even || from.bytes <= share+share/evenEnough) {
+		if !from.leaving && (!even || from.bytes <= share+share/toleranceDivisor) {
 			continue
 		}
 		for n := slot.Count - 1; n >= 0; n-- {
@@ -52,34 +51,34 @@ func plan(list []holding, sizes []Size, even bool) {
 				continue
 			}
 			if to == nil || to.bytes+weight/2 > share {
-				to = slices.MinFunc(staying, func(a, b *holding) int { return cmp.Compare(a.bytes, b.bytes) })
+				to = slices.MinFunc(staying, func(a, b *shardPlan) int { return cmp.Compare(a.bytes, b.bytes) })
 			}
 			if from.leaving || to.bytes+weight < from.bytes {
-				to.gets.AddRange(n, n)
+				to.incoming.AddRange(n, n)
 				from.bytes, to.bytes = from.bytes-weight, to.bytes+weight
 			}
 		}
 	}
 }
 
-// balance replaces the moves that are under way by those that give all shards equally many bytes. Before that it spreads their leaders.
+// balance replaces the moves in progress with moves that give all shards the same number of bytes. It spreads their leaders first.
 func (c *Cluster) balance(t *slot.Table) error {
-	if err := c.changeAll(t, slot.Change{Op: slot.Stop}, 0); err != nil {
+	if err := c.changeAll(t, slot.Change{Op: slot.StopMoves}, 0); err != nil {
 		return err
 	}
 	c.spreadLeaders(t)
-	list, err := c.holdings(t)
+	list, err := c.plannedSlots(t)
 	if err != nil {
 		return err
 	}
 	return c.distribute(t, list, true)
 }
 
-// holdings asks all shards which slots they will have when the present moves are done.
-func (c *Cluster) holdings(t *slot.Table) ([]holding, error) {
+// plannedSlots asks all shards which slots they will have when the current moves are done.
+func (c *Cluster) plannedSlots(t *slot.Table) ([]shardPlan, error) {
 	tables := make([]*slot.Table, len(t.Shards))
-	err := each(t, func(i int, id uint64) error {
-		h, err := c.catchUp(id)
+	err := forEachShard(t, func(i int, id uint64) error {
+		h, err := c.syncTable(id)
 		if err == nil {
 			tables[i] = h.Table
 		}
@@ -92,19 +91,19 @@ func (c *Cluster) holdings(t *slot.Table) ([]holding, error) {
 	for _, other := range tables {
 		spans, wanted = spans.Merge(other.Spans), wanted.With(other.Wanted)
 	}
-	var list []holding
+	var list []shardPlan
 	for i, s := range t.Shards {
-		list = append(list, holding{slots: spans.Of(s.ID).Without(wanted).Without(tables[i].Lost).With(tables[i].Wanted), leaving: s.Leaving})
+		list = append(list, shardPlan{slots: spans.Of(s.ID).Without(wanted).Without(tables[i].Lost).With(tables[i].Wanted), leaving: s.Leaving})
 	}
 	return list, nil
 }
 
-// distribute measures all slots, and tells the shards their parts of the plan.
-func (c *Cluster) distribute(t *slot.Table, list []holding, even bool) error {
+// distribute measures all slots, and sends each shard its part of the plan.
+func (c *Cluster) distribute(t *slot.Table, list []shardPlan, even bool) error {
 	var adding sync.Mutex
 	sizes := make([]Size, slot.Count)
-	err := each(t, func(_ int, id uint64) error {
-		a, err := c.ask(id, longMax, "SIZES", question{})
+	err := forEachShard(t, func(_ int, id uint64) error {
+		a, err := c.call(id, longCallTimeout, "SIZES", request{})
 		adding.Lock()
 		defer adding.Unlock()
 		for n := 0; err == nil && n < min(len(a.Sizes), slot.Count); n++ {
@@ -116,36 +115,36 @@ func (c *Cluster) distribute(t *slot.Table, list []holding, even bool) error {
 		return err
 	}
 	plan(list, sizes, even)
-	return each(t, func(i int, id uint64) (err error) {
-		if !list[i].gets.Empty() {
-			_, err = c.changeAt(id, slot.Change{Op: slot.Want, Slots: list[i].gets})
+	return forEachShard(t, func(i int, id uint64) (err error) {
+		if !list[i].incoming.Empty() {
+			_, err = c.changeAt(id, slot.Change{Op: slot.RequestSlots, Slots: list[i].incoming})
 		}
 		return err
 	})
 }
 
-// drain sends the slots of leaving shards to the others. It removes a shard from the list when that has nothing left, and can get nothing more.
+// drain moves the slots of leaving shards to the others. It removes a shard from the list once that shard is empty and cannot receive more slots.
 func (c *Cluster) drain(t *slot.Table) error {
-	if t.Self != t.First() || !slices.ContainsFunc(t.Shards, func(s slot.Shard) bool { return s.Leaving }) || !c.operating.TryLock() {
+	if t.Self != t.First() || !slices.ContainsFunc(t.Shards, func(s slot.Shard) bool { return s.Leaving }) || !c.operateMu.TryLock() {
 		return nil
 	}
-	defer c.operating.Unlock()
-	list, err := c.holdings(t)
+	defer c.operateMu.Unlock()
+	list, err := c.plannedSlots(t)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(list, func(h holding) bool { return h.leaving && !h.slots.Empty() }) {
+	if slices.ContainsFunc(list, func(h shardPlan) bool { return h.leaving && !h.slots.Empty() }) {
 		return c.distribute(t, list, false)
 	}
 	for _, s := range t.Shards {
 		h, _ := c.lastHello(s.ID)
-		if !s.Leaving || h.Table == nil || h.Table.Version != t.Version || !h.Table.Bare() {
+		if !s.Leaving || h.Table == nil || h.Table.Version != t.Version || !h.Table.IsDrained() {
 			continue
 		}
-		if err := c.learn(h.Table); err != nil {
+		if err := c.mergeTable(h.Table); err != nil {
 			return err
 		}
-		return c.change(slot.Change{Op: slot.Unlist, Shard: s.ID, Count: t.Version}, nil)
+		return c.change(slot.Change{Op: slot.RemoveShard, Shard: s.ID, Count: t.Version}, nil)
 	}
 	return nil
 }

@@ -22,56 +22,55 @@ const claimableFor = time.Minute
 
 // claimState is guarded by Cluster.mu.
 type claimState struct {
-	started  time.Time // of this node
-	rejected bool      // the operator has said that this group is meant to be alone
+	started  time.Time // when this node started
+	rejected bool      // the operator has declared that this group is meant to be standalone
 }
 
-// isStranger reports whether an error comes from a node that is no member of the shard asked for.
-func isStranger(err error) bool {
-	return is(err, errOtherShard) || err != nil && strings.HasPrefix(err.Error(), "WRONGPASS")
+// isWrongGroup reports whether an error comes from a node that is not a member of the requested shard.
+func isWrongGroup(err error) bool {
+	return isError(err, errOtherShard) || err != nil && strings.HasPrefix(err.Error(), "WRONGPASS")
 }
 
 // claim tells the node at an address that a shard is expected there. The node may refuse.
 func (c *Cluster) claim(t *slot.Table, id uint64, address string) {
-	if l, err := c.dial(c.life, address, ""); err == nil {
+	if l, err := c.dial(c.ctx, address, ""); err == nil {
 		defer l.close()
-		_, _ = l.ask(helloMax, "CLAIM", &question{Cluster: t.Cluster, From: t.Self, To: id})
+		_, _ = l.call(helloTimeout, "CLAIM", &request{Cluster: t.Cluster, From: t.Self, To: id})
 	}
 }
 
 // acceptClaim answers CLAIM, also while the node starts.
 func (c *Cluster) acceptClaim(shard uint64) error {
-	isNew := c.o.Founds() && time.Since(c.claims.started) < claimableFor
-	if c.o.Key() != "" || !isNew && (!c.answering.Load() || !c.isEmpty()) {
+	isNew := c.o.IsNewGroup() && time.Since(c.claims.started) < claimableFor
+	if c.o.Key() != "" || !isNew && (!c.ready.Load() || !c.isEmpty()) {
 		return errors.New("this group is not new")
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.claims.rejected || c.machine.Slots() != nil || c.claimed.Load() != nil {
+	if c.claims.rejected || c.machine.Slots() != nil || c.claimedReply.Load() != nil {
 		return nil
 	}
 	reply := resp.Error("CLUSTERDOWN a cluster expects its shard " + members.FormatID(shard) + " at this address, but this is a new group: " +
 		"restore the shard, or remove it with FORCE and ADD this group, or send RAFT SHARD ALONE here")
-	c.claimed.Store(&reply)
+	c.claimedReply.Store(&reply)
 	c.o.Log.Error("A cluster expects one of its shards at this address. This new group refuses commands on keys", "shard", members.FormatID(shard))
 	return nil
 }
 
 func (c *Cluster) isEmpty() (empty bool) {
-	_ = read(c.machine, func(s *keyspace.Space) { empty = countKeys(s) == 0 })
+	_ = withReadLock(c.machine, func(s *keyspace.Space) { empty = countKeys(s) == 0 })
 	return empty
 }
 
-// Claimed returns the reply to commands on keys if a cluster has claimed this node's address, or
+// ClaimedReply returns the reply to commands on keys if a cluster has claimed this node's address, or
 // else nil.
-func (c *Cluster) Claimed() *resp.Value { return c.claimed.Load() }
+func (c *Cluster) ClaimedReply() *resp.Value { return c.claimedReply.Load() }
 
-// rejectClaims ends a claim, and ignores further ones until the node restarts. It reports whether
-// there was one.
+// rejectClaims clears a claim, and ignores further ones until the node restarts. It reports whether there was one.
 func (c *Cluster) rejectClaims() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	had := c.claimed.Swap(nil) != nil
+	had := c.claimedReply.Swap(nil) != nil
 	c.claims.rejected = c.claims.rejected || had
 	return had
 }

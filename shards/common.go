@@ -19,8 +19,7 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// Users, functions and the directives of all nodes belong to the first shard. A change runs there, and the others copy all of it: at once if they
-// can be reached, and otherwise when they see that the first shard has another hash.
+// Users, functions and cluster-wide directives, together called the common state, belong to the first shard. A change runs there, and the other shards copy the whole common state: immediately if they can be reached, and otherwise when they see that the first shard has a different hash.
 
 // commonState is a keyspace.Common, with the parts of the state from which it was made.
 type commonState struct {
@@ -34,10 +33,10 @@ type commonState struct {
 	config    [][2]string
 }
 
-// ownCommon returns what this node has now. It is encoded again only after a change.
+// ownCommon returns this node's current common state. It is encoded again only after a change.
 func (c *Cluster) ownCommon() (now commonState, err error) {
 	var users []keyspace.User
-	err = read(c.machine, func(s *keyspace.Space) {
+	err = withReadLock(c.machine, func(s *keyspace.Space) {
 		view := s.View(0, 0, 0, false)
 		now = commonState{serial: s.UsersSerial(), libraries: view.Libraries(), config: s.Config()}
 		if old := c.common.Load(); old != nil && old.serial == now.serial && slices.Equal(old.libraries, now.libraries) && slices.Equal(old.config, now.config) {
@@ -83,49 +82,48 @@ func (s *commonState) encode(users []keyspace.User) {
 	s.encodedBefore4 = slot.Encode(&all)
 }
 
-// followCommon copies from the first shard if either side has changed. The hashes need not be equal afterwards: the two programs may know
-// different directives.
-func (c *Cluster) followCommon(t *slot.Table) error {
+// syncCommon copies the common state from the first shard if either shard has changed it. The hashes may still differ afterwards, because the two programs may know different directives.
+func (c *Cluster) syncCommon(t *slot.Table) error {
 	first, fresh := c.lastHello(t.First())
 	if t.Self == t.First() || !fresh {
 		return nil
 	}
 	own, err := c.ownCommon()
-	if err != nil || own.hash == first.Common || c.compared == (compared{own.hash, first.Common, c.machine.Semantics(), c.machine.Follows()}) {
+	if err != nil || own.hash == first.CommonHash || c.lastSync == (syncState{own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica()}) {
 		return err
 	}
 	if err := c.copyCommon(); err != nil {
 		return err
 	}
 	own, err = c.ownCommon()
-	c.compared = compared{own.hash, first.Common, c.machine.Semantics(), c.machine.Follows()}
+	c.lastSync = syncState{own.hash, first.CommonHash, c.machine.Semantics(), c.machine.IsReplica()}
 	return err
 }
 
-// compared is how both sides were after the last copy.
-type compared struct {
-	own, first uint64
-	semantics  uint64
-	follows    bool
+// syncState is the state of both shards after the last copy.
+type syncState struct {
+	ownHash, firstShardHash uint64
+	semantics               uint64
+	isReplica               bool
 }
 
 // copyCommon returns when this node has all that the first shard had before the call.
 func (c *Cluster) copyCommon() error {
-	c.copying.Lock()
-	defer c.copying.Unlock()
+	c.commonSyncMu.Lock()
+	defer c.commonSyncMu.Unlock()
 	for {
 		t := c.machine.Slots()
 		if t == nil || t.Self == t.First() {
 			return nil
 		}
-		a, err := c.ask(t.First(), askMax, "COMMON", question{Sure: true, Semantics: c.machine.Semantics()})
+		a, err := c.call(t.First(), callTimeout, "COMMON", request{Linearizable: true, Semantics: c.machine.Semantics()})
 		if err != nil {
 			return err
 		}
-		if own, err := c.ownCommon(); err != nil || a.Serial == t.FirstUsers && bytes.Equal(own.encoded, a.Data) {
+		if own, err := c.ownCommon(); err != nil || a.Serial == t.FirstUsersSerial && bytes.Equal(own.encoded, a.Data) {
 			return err
 		}
-		if err := c.change(slot.Change{Op: slot.Common, Count: t.Commons, Number: a.Serial}, a.Data); !is(err, slot.ErrOutdated) {
+		if err := c.change(slot.Change{Op: slot.SyncCommon, Count: t.CommonSyncs, Number: a.Serial}, a.Data); !isError(err, slot.ErrOutdated) {
 			return err
 		}
 	}
@@ -135,15 +133,15 @@ func (c *Cluster) copyCommon() error {
 // change. It blocks.
 func (c *Cluster) RunCommon(args [][]byte) ([]byte, error) {
 	t := c.machine.Slots()
-	if t == nil || t.Doubt {
+	if t == nil || t.Suspended {
 		return c.submit(0, args...)
 	}
-	a, err := c.ask(t.First(), askMax, "RUN", question{Args: args})
+	a, err := c.call(t.First(), callTimeout, "RUN", request{Args: args})
 	if err != nil {
 		return nil, err
 	}
 	if c.copyCommon() != nil {
-		return nil, errUndecided
+		return nil, errOutcomeUnknown
 	}
 	return a.Data, nil
 }
@@ -152,27 +150,27 @@ func (c *Cluster) RunCommon(args [][]byte) ([]byte, error) {
 func (c *Cluster) runCommon(args [][]byte) ([]byte, error) {
 	t := c.machine.Slots()
 	if t == nil || t.Self != t.First() || !isCommon(args) { // a request that apply does not know would stop all members
-		return nil, errQuestion
+		return nil, errBadRequest
 	}
 	reply, err := c.submit(0, args...)
 	if client.Refused(err) {
-		reply, err = c.repeated(args, err)
+		reply, err = c.acceptIfRepeated(args, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	spread := make(chan struct{})
+	propagated := make(chan struct{})
 	c.Go(func() {
-		defer close(spread)
-		_ = each(t, func(_ int, id uint64) error { // a shard that fails now copies later
-			_, err := c.ask(id, askMax, "COPY", question{})
+		defer close(propagated)
+		_ = forEachShard(t, func(_ int, id uint64) error { // a shard that fails now copies later
+			_, err := c.call(id, callTimeout, "COPY", request{})
 			return err
 		})
 	})
 	select {
-	case <-spread:
-	case <-time.After(helloMax):
-	case <-c.life.Done():
+	case <-propagated:
+	case <-time.After(helloTimeout):
+	case <-c.ctx.Done():
 	}
 	return reply, nil
 }
@@ -186,8 +184,8 @@ func isCommon(args [][]byte) bool {
 	return name == command.ChangeUsers || name == command.Configure || name == "FUNCTION" && ascii && slices.Contains([]string{"load", "delete", "flush", "restore"}, sub)
 }
 
-// repeated turns the refusal of FUNCTION into a success if the libraries are as the command wants them. Some clients send it to every shard.
-func (c *Cluster) repeated(args [][]byte, refusal error) ([]byte, error) {
+// acceptIfRepeated turns the refusal of FUNCTION into a success if the libraries are already in the requested state. Some clients send the command to every shard.
+func (c *Cluster) acceptIfRepeated(args [][]byte, refusal error) ([]byte, error) {
 	own, err := c.ownCommon()
 	if err != nil || len(args) < 3 {
 		return nil, refusal
@@ -213,10 +211,10 @@ func (c *Cluster) repeated(args [][]byte, refusal error) ([]byte, error) {
 	return resp.OK().Encode(resp.RESP2), nil
 }
 
-// usersChanged is the reply to a change of users that has to be made again.
-const usersChanged = ":0"
+// usersConflictReply is the reply to a change of users that must be retried because the users have changed concurrently.
+const usersConflictReply = ":0"
 
-// ProposeUsers is commit.Writer.Ask for command.ChangeUsers. Lines that all shards have go to the first one.
+// ProposeUsers is commit.Writer.Ask for command.ChangeUsers. Lines that all shards share go to the first shard.
 func (c *Cluster) ProposeUsers(request [][]byte) (string, error) {
 	var common, own [][]byte
 	for pair := range slices.Chunk(request[2:], 2) {
@@ -228,20 +226,20 @@ func (c *Cluster) ProposeUsers(request [][]byte) (string, error) {
 	}
 	t, serial := c.usersSerial()
 	switch {
-	case t == nil || t.Doubt || len(common) == 0:
+	case t == nil || t.Suspended || len(common) == 0:
 		return c.o.Writer.Ask(request)
 	case !bytes.Equal(serial, request[1]):
-		return usersChanged, nil
+		return usersConflictReply, nil
 	case t.Self == t.First():
 		common, own = request[2:], nil
 	default:
-		serial = strconv.AppendUint(nil, t.FirstUsers, 10)
+		serial = strconv.AppendUint(nil, t.FirstUsersSerial, 10)
 	}
 	reply, err := c.RunCommon(append([][]byte{request[0], serial}, common...))
 	if err != nil {
 		return "", errors.New(strings.TrimPrefix(err.Error(), "ERR "))
 	}
-	if text := string(bytes.TrimSpace(reply)); text == usersChanged || len(own) == 0 {
+	if text := string(bytes.TrimSpace(reply)); text == usersConflictReply || len(own) == 0 {
 		return text, nil
 	}
 	_, serial = c.usersSerial()
@@ -251,6 +249,6 @@ func (c *Cluster) ProposeUsers(request [][]byte) (string, error) {
 // usersSerial returns the serial of this group's users, and the table of the same moment. Without a state the serial is nil.
 func (c *Cluster) usersSerial() (t *slot.Table, serial []byte) {
 	t = c.machine.Slots()
-	_ = read(c.machine, func(s *keyspace.Space) { t, serial = s.Slots(), strconv.AppendUint(nil, s.UsersSerial(), 10) })
+	_ = withReadLock(c.machine, func(s *keyspace.Space) { t, serial = s.Slots(), strconv.AppendUint(nil, s.UsersSerial(), 10) })
 	return t, serial
 }

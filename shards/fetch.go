@@ -12,54 +12,54 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// The leader of the target drives a move. The table says where to go on: see package slot for the steps.
+// The leader of the target drives a move. The table says where to continue: see package slot for the steps.
 
 // Limits of a move.
 const (
-	slotsAtOnce = 1024        // so that the source keeps history for a short time only
-	chaseMax    = time.Minute // if clients write faster than the copy follows, they have to wait for it after this time
-	skewMax     = time.Second // between the clocks of two shards; keys that move may expire earlier by that much
-	pageMax     = time.Minute // for one page, which may have the longest string
-	againSoon   = 5 * time.Millisecond
+	slotsPerMoveMax   = 1024        // so that the source retains history for a short time only
+	catchUpMax        = time.Minute // if clients write faster than the copy proceeds, they have to wait for it after this time
+	skewMax           = time.Second // between the clocks of two shards; keys that move may expire earlier by that much
+	pageTimeout       = time.Minute // for one page, which may contain a string of the maximum size
+	handoffRetryDelay = 5 * time.Millisecond
 )
 
-// fetch goes on with a copy, or begins the next one.
-func (c *Cluster) fetch(t *slot.Table) (fault error) {
-	if t.In != nil {
-		return c.copyOn(t.In.Number)
+// fetch continues the current import, or begins the next one.
+func (c *Cluster) fetch(t *slot.Table) (firstErr error) {
+	if t.Import != nil {
+		return c.continueImport(t.Import.Number)
 	}
 	for i := 0; i < len(t.Shards) && !t.Wanted.Empty(); i++ {
 		if id := t.Shards[i].ID; id != t.Self && !t.Fetchable(id).Empty() {
-			begun, err := c.begin(t, id)
+			begun, err := c.beginImport(t, id)
 			if begun {
 				return nil
 			}
-			fault = cmp.Or(fault, err)
+			firstErr = cmp.Or(firstErr, err)
 		}
 	}
-	return fault
+	return firstErr
 }
 
-func (c *Cluster) begin(t *slot.Table, from uint64) (begun bool, err error) {
+func (c *Cluster) beginImport(t *slot.Table, from uint64) (begun bool, err error) {
 	before := c.o.Clock.Estimate()
-	h, err := c.catchUp(from)
+	h, err := c.syncTable(from)
 	if err != nil {
 		return false, err
 	}
-	slots := t.Fetchable(from).Among(h.Table.Served()).Lowest(slotsAtOnce)
+	slots := t.Fetchable(from).Intersect(h.Table.Served()).Lowest(slotsPerMoveMax)
 	switch skew := time.Duration(max(before-h.Now, h.Now-c.o.Clock.Estimate())) * time.Millisecond; {
 	case skew > skewMax:
 		return false, fmt.Errorf("the clock of shard %s differs by %v", members.FormatID(from), skew)
 	case h.Table.Shard(t.Self) == nil, slots.Empty():
 		return false, nil
-	case c.isSource(t): // a new copy raises this shard's revision, which would spoil the other one
+	case c.isSource(t): // a new import raises this shard's revision, which would invalidate the outgoing copy
 		return false, nil
 	}
-	if err := c.mayTake(h.Semantics); err != nil {
+	if err := c.checkCanImport(h.Semantics); err != nil {
 		return false, err
 	}
 	err = c.change(slot.Change{
-		Op: slot.Come, Shard: from, Slots: slots, Epoch: h.Table.Spans.Epoch(slots), Revision: h.Revision, Place: slot.Encode(mvcc.Place{Revision: h.Revision}),
+		Op: slot.BeginImport, Shard: from, Slots: slots, Epoch: h.Table.Spans.Epoch(slots), Revision: h.Revision, Cursor: slot.Encode(mvcc.CopyCursor{Revision: h.Revision}),
 	}, nil)
 	return err == nil, err
 }
@@ -68,12 +68,12 @@ func (c *Cluster) begin(t *slot.Table, from uint64) (begun bool, err error) {
 func (c *Cluster) isSource(t *slot.Table) bool {
 	return slices.ContainsFunc(t.Shards, func(s slot.Shard) bool {
 		h, fresh := c.lastHello(s.ID)
-		return fresh && h.Table.In != nil && h.Table.In.Other == t.Self
+		return fresh && h.Table.Import != nil && h.Table.Import.Peer == t.Self
 	})
 }
 
-// mayTake returns why this shard cannot take keys from one with that semantics version.
-func (c *Cluster) mayTake(semantics uint64) error {
+// checkCanImport returns an error if this shard cannot accept keys from a shard with that semantics version.
+func (c *Cluster) checkCanImport(semantics uint64) error {
 	if semantics > c.machine.Semantics() {
 		return errors.New("the other shard runs a newer version; the move goes on when this one does")
 	}
@@ -83,31 +83,31 @@ func (c *Cluster) mayTake(semantics uint64) error {
 	return nil
 }
 
-// copier is what one leader remembers of a copy.
+// copier is the in-memory state of an import on one leader.
 type copier struct {
 	*Cluster
-	gift    *slot.Move // as the source has given it; nil before
-	chasing time.Time  // since when only changes are left
+	handoff      *slot.Move // as the source has recorded it; nil before the handoff
+	catchUpSince time.Time  // when the initial copy ended and only changes were left
 }
 
-// spoiled is an error after which a copy has to begin again.
-type spoiled struct{ error }
+// restartError is an error after which a copy has to start from the beginning.
+type restartError struct{ error }
 
-func (c *Cluster) copyOn(number uint64) error {
-	for k := (copier{Cluster: c}); c.drives(); {
+func (c *Cluster) continueImport(number uint64) error {
+	for k := (copier{Cluster: c}); c.isActiveLeader(); {
 		t := c.machine.Slots()
-		if t == nil || t.In == nil || t.In.Number != number || c.o.Paused() {
+		if t == nil || t.Import == nil || t.Import.Number != number || c.o.Paused() {
 			return nil
 		}
-		err := k.step(t.Self, t.In)
+		err := k.step(t.Self, t.Import)
 		switch {
-		case is(err, slot.ErrGiving):
-			c.rest(againSoon)
-		case errors.As(err, &spoiled{}):
-			if fault := c.change(slot.Change{Op: slot.Drop, Number: number}, nil); fault != nil {
-				return fault
+		case isError(err, slot.ErrHandoffInProgress):
+			c.sleep(handoffRetryDelay)
+		case errors.As(err, &restartError{}):
+			if abortErr := c.change(slot.Change{Op: slot.AbortImport, Number: number}, nil); abortErr != nil {
+				return abortErr
 			}
-			return fmt.Errorf("the copy of %s begins again: %w", t.In.Slots, err)
+			return fmt.Errorf("the copy of %s begins again: %w", t.Import.Slots, err)
 		case err != nil:
 			return err
 		}
@@ -115,65 +115,65 @@ func (c *Cluster) copyOn(number uint64) error {
 	return nil
 }
 
-// spoils marks a refusal as the end of the copy. After other errors the same step is tried again.
-func spoils(err error) error {
-	if err != nil && final(err) {
-		return spoiled{err}
+// restartIfFinal turns a final refusal into a restartError. After other errors the same step is retried.
+func restartIfFinal(err error) error {
+	if err != nil && isFinalError(err) {
+		return restartError{err}
 	}
 	return err
 }
 
-// step copies one page. If that has the last change before the gift, it takes the slots.
+// step copies one page. If the page has the last change before the handoff, step commits the import.
 func (k *copier) step(self uint64, in *slot.Move) error {
-	if in.Place == nil {
-		return spoiled{errors.New("only a part of a page was applied")}
+	if in.Cursor == nil {
+		return restartError{errors.New("only a part of a page was applied")}
 	}
-	if in.Closing && k.gift == nil {
-		t, err := k.changeAt(in.Other, slot.Change{Op: slot.Give, Shard: self, Number: in.Number, Slots: in.Slots, Epoch: in.Epoch, Revision: in.Revision})
+	if in.CaughtUp && k.handoff == nil {
+		t, err := k.changeAt(in.Peer, slot.Change{Op: slot.HandOff, Shard: self, Number: in.Number, Slots: in.Slots, Epoch: in.Epoch, Revision: in.Revision})
 		if err != nil {
-			return spoils(err)
+			return restartIfFinal(err)
 		}
-		if t.Out == nil || t.Out.Number != in.Number {
-			return spoiled{slot.ErrOutdated}
+		if t.Handoff == nil || t.Handoff.Number != in.Number {
+			return restartError{slot.ErrOutdated}
 		}
-		k.gift = t.Out
+		k.handoff = t.Handoff
 	}
-	page, err := k.ask(in.Other, pageMax, "PAGE", question{Slots: in.Slots, Data: in.Place})
+	page, err := k.call(in.Peer, pageTimeout, "PAGE", request{Slots: in.Slots, Data: in.Cursor})
 	if err != nil {
-		return spoils(err)
+		return restartIfFinal(err)
 	}
-	if err := k.mayTake(page.Semantics); err != nil {
-		return spoiled{err}
+	if err := k.checkCanImport(page.Semantics); err != nil {
+		return restartError{err}
 	}
-	if !page.Next.Walk.Done || k.chasing.IsZero() {
-		k.chasing = time.Now()
+	if !page.Next.Walk.Done || k.catchUpSince.IsZero() {
+		k.catchUpSince = time.Now()
 	}
-	last := slot.Change{Op: slot.Rows, Place: slot.Encode(page.Next), Closing: page.Newest || time.Since(k.chasing) > chaseMax}
-	if k.gift != nil && page.Next.Walk.Done && page.Next.Revision >= k.gift.Revision {
-		last = slot.Change{Op: slot.Take, Time: k.gift.Time}
+	last := slot.Change{Op: slot.ImportPage, Cursor: slot.Encode(page.Next), CaughtUp: page.Newest || time.Since(k.catchUpSince) > catchUpMax}
+	if k.handoff != nil && page.Next.Walk.Done && page.Next.Revision >= k.handoff.Revision {
+		last = slot.Change{Op: slot.CommitImport, Time: k.handoff.Time}
 	}
-	if err := k.apply(in, page.pieces, last); err != nil || last.Op != slot.Take {
+	if err := k.apply(in, page.pieces, last); err != nil || last.Op != slot.CommitImport {
 		return err
 	}
-	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Other), "copy-ms", k.gift.Time-in.Time, "pause-ms", k.o.Clock.Estimate()-k.gift.Time)
-	_, _ = k.ask(in.Other, helloMax, "LOOK", question{}) // otherwise the source asks within a second
+	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Peer), "copy-ms", k.handoff.Time-in.Time, "pause-ms", k.o.Clock.Estimate()-k.handoff.Time)
+	_, _ = k.call(in.Peer, helloTimeout, "LOOK", request{}) // otherwise the source asks within a second
 	return nil
 }
 
-// apply proposes the pieces of a page one by one, so that the writes of clients come in between. The last one goes with last.
+// apply proposes the pieces of a page one by one, so that clients' writes can run in between. The last piece is proposed with the change last.
 func (k *copier) apply(in *slot.Move, pieces [][]byte, last slot.Change) error {
 	if len(pieces) == 0 {
 		pieces = [][]byte{nil}
 	}
 	for i, piece := range pieces {
-		change := slot.Change{Op: slot.Rows}
+		change := slot.Change{Op: slot.ImportPage}
 		if i == len(pieces)-1 {
 			change = last
 		}
 		change.Number, change.Count = in.Number, in.Pages+uint64(i)
-		k.o.Spend(len(piece))
+		k.o.AddLogBytes(len(piece))
 		if err := k.change(change, piece); err != nil {
-			return spoils(err)
+			return restartIfFinal(err)
 		}
 	}
 	return nil

@@ -19,79 +19,77 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// A node without cluster-enabled serves clients that know nothing of slots. It sends each of their commands to the right shard, as a cluster
-// client would, and passes the reply on. That goes for its own slots too: these may move before the command is applied, and then it has to be
-// sent again.
+// A node without cluster-enabled serves clients that are not cluster-aware. It sends each of their commands to the right shard, as a cluster client would, and passes the reply on. That includes commands for its own slots: these may move before the command is applied, and then the command has to be sent again.
 
 // Caller is the state of a client's connection that its commands depend on.
 type Caller struct {
-	Shard uint64        `json:"shard"` // that the connection is meant for
+	Shard uint64        `json:"shard"` // the shard that the connection is meant for
 	User  []byte        `json:"user"`
 	Name  string        `json:"name"`
 	DB    uint32        `json:"db"`
 	Proto resp.Protocol `json:"proto"`
 	Stale bool          `json:"stale"`
 
-	Group   slot.Identity `json:"group,omitzero"`   // that is expected to be the shard
-	Reports bool          `json:"reports,omitzero"` // the forwarding node understands WaitStatus
-	Ticket  uint64        `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
+	Group          slot.Identity `json:"group,omitzero"`   // the group that is expected to be that shard
+	AcceptsReports bool          `json:"reports,omitzero"` // the forwarding node understands WaitStatus
+	Ticket         uint64        `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
 }
 
-// Errand is one request of a client.
-type Errand struct {
+// ForwardedRequest is one request of a client.
+type ForwardedRequest struct {
 	Caller   Caller
 	Slot     int
-	Commands [][][]byte // one, or those of a transaction without MULTI and EXEC
+	Commands [][][]byte // one command, or the commands of a transaction without MULTI and EXEC
 	Exec     bool
 	Watch    bool  // the command is WATCH or WATCHREV
 	Watching bool  // the client has watched keys before
-	Reads    bool  // the command changes nothing, so it may run twice
+	ReadOnly bool  // the command changes nothing, so it may run twice
 	Wait     *Wait // nil unless the command may block
 }
 
-// Forwarder has the connections of one client to the shards. One goroutine at a time may use it, and any may close it.
+// Forwarder holds the connections of one client to the shards. One goroutine at a time may use it, and any may close it.
 type Forwarder struct {
 	Close func()
 
-	c       *Cluster
-	life    context.Context
-	lines   map[uint64]*upstream
-	watched *upstream // that has all keys which the client watches; nil if none has
+	c         *Cluster
+	ctx       context.Context
+	upstreams map[uint64]*upstream
+	watched   *upstream // the connection that watches all of the client's watched keys; nil if there is none
 
 	sources         map[uint64]readSource // by shard
 	firstMapVersion uint64
 }
 
-// upstream is a connection that acts for a client.
+// upstream is a connection that acts on behalf of a client.
 type upstream struct {
-	*line
+	*peerConn
 	address  string
 	received atomic.Int64 // bytes read through in
 	in       *bufio.Reader
-	caller   []byte // as it was last told
+	caller   []byte // the encoded Caller that was last sent
 	watches  bool
-	used     time.Time
+	lastUsed time.Time
 }
 
 // NewForwarder returns a Forwarder without connections.
 func (c *Cluster) NewForwarder() *Forwarder {
-	life, end := context.WithCancel(c.life)
-	return &Forwarder{Close: end, c: c, life: life, lines: map[uint64]*upstream{}, sources: map[uint64]readSource{}, firstMapVersion: c.mapVersion.Load()}
+	ctx, cancel := context.WithCancel(c.ctx)
+	return &Forwarder{Close: cancel, c: c, ctx: ctx, upstreams: map[uint64]*upstream{}, sources: map[uint64]readSource{}, firstMapVersion: c.mapVersion.Load()}
 }
 
-// Do runs an errand where its slot is, and returns the reply. It blocks.
-func (f *Forwarder) Do(e *Errand) resp.Value { return f.persist(e, 0) }
+// Do runs a request on the shard that owns its slot, and returns the reply. It blocks.
+func (f *Forwarder) Do(e *ForwardedRequest) resp.Value { return f.sendWithRetries(e, 0) }
 
-// persist repeats an errand while it is certain that nothing was applied, for write-timeout at most. If shard is 0, the slot decides.
-func (f *Forwarder) persist(e *Errand, shard uint64) resp.Value {
-	var first time.Time // of the refusals
+// sendWithRetries retries a request as long as it is certain that nothing was applied, for write-timeout at most. If shard is 0, the slot determines the shard.
+func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Value {
+	var first time.Time // time of the first refusal
 	for {
 		t := f.c.machine.Slots()
 		if t == nil {
-			return moving
+			return movingReply
 		}
-		if t.Doubt {
-			return doubted
+		if t.Suspended {
+			return suspendedReply
 		}
 		id := shard
 		if id == 0 {
@@ -103,29 +101,29 @@ func (f *Forwarder) persist(e *Errand, shard uint64) resp.Value {
 		if e.Wait.expired() {
 			return resp.NullArray()
 		}
-		sent, patience := time.Now(), f.c.o.Writer.Timeout()
-		reply, again := f.try(t, id, e)
-		if !again {
+		sent, timeout := time.Now(), f.c.o.Writer.Timeout()
+		reply, retry := f.send(t, id, e)
+		if !retry {
 			return reply
 		}
-		waited := e.Wait != nil && (e.Wait.reported || reply.IsNone() && time.Since(sent) > patience)
+		waited := e.Wait != nil && (e.Wait.reported || reply.IsNone() && time.Since(sent) > timeout)
 		if first.IsZero() || waited {
 			first = time.Now()
 		}
-		if time.Since(first) > patience || f.life.Err() != nil {
+		if time.Since(first) > timeout || f.ctx.Err() != nil {
 			if reply.IsNone() {
-				return moving
+				return movingReply
 			}
 			return reply
 		}
-		f.c.rest(time.Until(e.Wait.limit(time.Now().Add(time.Since(first) / 4))))
-		f.c.within(e.Wait.limit(first.Add(patience)), func() { _, _ = f.c.greet(id, false) }) // it knows where the slot has gone
+		f.c.sleep(time.Until(e.Wait.limit(time.Now().Add(time.Since(first) / 4))))
+		f.c.runUntil(e.Wait.limit(first.Add(timeout)), func() { _, _ = f.c.fetchHello(id, false) }) // that shard knows where the slot has moved
 	}
 }
 
-// try sends an errand to one shard. If that answers MOVED, the reply is none.
-func (f *Forwarder) try(t *slot.Table, id uint64, e *Errand) (v resp.Value, again bool) {
-	e.Caller.Shard, e.Caller.Group, e.Caller.Reports = id, f.c.expected(t, id), true
+// send sends a request to one shard. If the shard replies MOVED, the result is resp.None.
+func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.Value, retry bool) {
+	e.Caller.Shard, e.Caller.Group, e.Caller.AcceptsReports = id, f.c.expectedIdentity(t, id), true
 	if e.Wait != nil {
 		e.Caller.Ticket, e.Wait.reported = e.Wait.Status.Ticket, false
 	}
@@ -134,7 +132,7 @@ func (f *Forwarder) try(t *slot.Table, id uint64, e *Errand) (v resp.Value, agai
 		err = f.keepMonotonic(t, id, u, e.Caller.Stale)
 	}
 	if err != nil {
-		f.hangUp(id)
+		f.disconnect(id)
 		return unreachable(id, err), true
 	}
 	commands := e.Commands
@@ -146,19 +144,19 @@ func (f *Forwarder) try(t *slot.Table, id uint64, e *Errand) (v resp.Value, agai
 	case e.Wait != nil:
 		commands = [][][]byte{e.Wait.nextAttempt(commands[0])}
 	}
-	if u.watches && !e.Watching { // the client has ended its watch here, by UNWATCH or DISCARD
+	if u.watches && !e.Watching { // the client has ended its watch on this node, with UNWATCH or DISCARD
 		commands, u.watches = slices.Concat([][][]byte{{[]byte("UNWATCH")}}, commands), false
 	}
-	dog := f.c.startWatchdog(u, e)
-	replies, err := u.exchange(commands, e.Wait, dog)
-	silent := dog.stop()
-	if err != nil || silent || u.in.Buffered() > 0 { // bytes that nobody has asked for would be taken for the next reply
-		f.hangUp(id)
+	guard := f.c.startWatchdog(u, e)
+	replies, err := u.exchange(commands, e.Wait, guard)
+	silent := guard.stop()
+	if err != nil || silent || u.in.Buffered() > 0 { // unexpected bytes would be mistaken for the next reply
+		f.disconnect(id)
 	}
 	switch {
 	case err == nil:
 		return f.interpret(id, u, e, replies)
-	case f.mayRepeat(id, e, u.address, silent):
+	case f.canRetry(id, e, u.address, silent):
 		return unreachable(id, err), true
 	}
 	return commit.OutcomeUnknown, false
@@ -168,18 +166,18 @@ func unreachable(id uint64, err error) resp.Value {
 	return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied: " + words.OneLine(err.Error()))
 }
 
-// interpret returns the results of try for the replies of a member.
-func (f *Forwarder) interpret(id uint64, u *upstream, e *Errand, replies [][]byte) (v resp.Value, again bool) {
+// interpret converts the replies of a member to the results of send.
+func (f *Forwarder) interpret(id uint64, u *upstream, e *ForwardedRequest, replies [][]byte) (v resp.Value, retry bool) {
 	if e.Exec {
 		u.watches, f.watched = false, nil
 	}
-	for _, r := range replies { // in a transaction, a command may get these in place of QUEUED
+	for _, r := range replies { // in a transaction, a command may get these instead of QUEUED
 		switch {
 		case r[0] != '-':
 		case bytes.HasPrefix(r, fmt.Appendf(nil, "-MOVED %d ", e.Slot)):
 			return resp.None, true
-		case bytes.Equal(valueOf(r).Text(), moving.Text()):
-			return moving, true
+		case bytes.Equal(valueOf(r).Text(), movingReply.Text()):
+			return movingReply, true
 		}
 	}
 	v = valueOf(replies[len(replies)-1])
@@ -191,8 +189,8 @@ func (f *Forwarder) interpret(id uint64, u *upstream, e *Errand, replies [][]byt
 		}
 	}
 	noQuorum := v.IsError() && bytes.Equal(v.Text(), commit.NoQuorum.Text())
-	if noQuorum || v.IsError() && bytes.Equal(v.Text(), commit.OutcomeUnknown.Text()) { // the member may be cut off from the others
-		f.hangUp(id)
+	if noQuorum || v.IsError() && bytes.Equal(v.Text(), commit.OutcomeUnknown.Text()) { // the member may be partitioned from the others
+		f.disconnect(id)
 	}
 	return v, noQuorum && e.Wait.waited()
 }
@@ -204,14 +202,14 @@ func valueOf(reply []byte) resp.Value {
 	return resp.Raw(reply)
 }
 
-// connect returns a connection to a shard that acts for the caller. One that was idle is tried first, so that a command is seldom lost in it.
-func (f *Forwarder) connect(t *slot.Table, id uint64, e *Errand) (u *upstream, err error) {
+// connect returns a connection to a shard that acts on behalf of the caller. An idle connection is tested first, so that commands are rarely lost on a dead one.
+func (f *Forwarder) connect(t *slot.Table, id uint64, e *ForwardedRequest) (u *upstream, err error) {
 	caller, end := slot.Encode(&e.Caller), e.Wait.limit(time.Now().Add(f.c.o.Writer.Timeout()))
-	if u = f.lines[id]; u != nil {
-		if bytes.Equal(u.caller, caller) && time.Since(u.used) < helloEvery || u.actFor(caller) == nil {
+	if u = f.upstreams[id]; u != nil {
+		if bytes.Equal(u.caller, caller) && time.Since(u.lastUsed) < helloEvery || u.setCaller(caller) == nil {
 			return u, nil
 		}
-		f.hangUp(id)
+		f.disconnect(id)
 	}
 	addresses := f.c.addresses(t, id)
 	if id == t.Self {
@@ -224,14 +222,14 @@ func (f *Forwarder) connect(t *slot.Table, id uint64, e *Errand) (u *upstream, e
 		if i > 0 && time.Now().After(end) {
 			break
 		}
-		var l *line
-		if l, err = f.c.dial(f.life, address, f.c.o.Key()); err != nil {
+		var l *peerConn
+		if l, err = f.c.dial(f.ctx, address, f.c.o.Key()); err != nil {
 			continue
 		}
-		u = &upstream{line: l, address: address}
+		u = &upstream{peerConn: l, address: address}
 		u.in = bufio.NewReader(countingReader{l.raw, &u.received})
-		if err = u.actFor(caller); err == nil {
-			f.lines[id] = u
+		if err = u.setCaller(caller); err == nil {
+			f.upstreams[id] = u
 			return u, nil
 		}
 		l.close()
@@ -239,23 +237,23 @@ func (f *Forwarder) connect(t *slot.Table, id uint64, e *Errand) (u *upstream, e
 	return nil, err
 }
 
-func (f *Forwarder) hangUp(id uint64) {
-	if u := f.lines[id]; u != nil {
+func (f *Forwarder) disconnect(id uint64) {
+	if u := f.upstreams[id]; u != nil {
 		u.close()
-		delete(f.lines, id)
+		delete(f.upstreams, id)
 	}
 }
 
-func (u *upstream) actFor(caller []byte) error {
-	if _, err := u.Do(helloMax, "RAFT", "SHARD-CALL", "AS", string(caller)); err != nil {
+func (u *upstream) setCaller(caller []byte) error {
+	if _, err := u.Do(helloTimeout, "RAFT", "SHARD-CALL", "AS", string(caller)); err != nil {
 		return err
 	}
 	u.caller = caller
 	return u.raw.SetDeadline(time.Time{}) // a watchdog takes over
 }
 
-// exchange sends commands, and returns their replies as they are. It notes the reports of a blocking command in wait.
-func (u *upstream) exchange(commands [][][]byte, wait *Wait, dog *watchdog) (replies [][]byte, err error) {
+// exchange sends commands, and returns their raw replies. It records the reports of a blocking command in wait.
+func (u *upstream) exchange(commands [][][]byte, wait *Wait, guard *watchdog) (replies [][]byte, err error) {
 	var out []byte
 	for _, args := range commands {
 		out = resp.AppendHeader(out, '*', len(args))
@@ -271,12 +269,12 @@ func (u *upstream) exchange(commands [][][]byte, wait *Wait, dog *watchdog) (rep
 		case err != nil:
 			return nil, err
 		case wait != nil && wait.takeReport(reply):
-			dog.reports.Store(true)
+			guard.sendsReports.Store(true)
 		default:
 			replies = append(replies, reply)
 		}
 	}
-	u.used = time.Now()
+	u.lastUsed = time.Now()
 	return replies, nil
 }
 

@@ -10,17 +10,17 @@ import (
 )
 
 // ForAll has the commands without keys that a Forwarder runs in all shards, by their names in lower case. None of them is atomic across shards.
-var ForAll = map[string]func(*Forwarder, *slot.Table, *Errand) resp.Value{
-	"dbsize": gathered(joined), "keys": gathered(joined), "randomkey": gathered(anyKey), "scan": (*Forwarder).scan,
-	"flushall": gathered(same), "flushdb": gathered(same), "script|load": gathered(same), "script|flush": gathered(same), "script|exists": gathered(least),
+var ForAll = map[string]func(*Forwarder, *slot.Table, *ForwardedRequest) resp.Value{
+	"dbsize": fanOut(concatReplies), "keys": fanOut(concatReplies), "randomkey": fanOut(anyKey), "scan": (*Forwarder).scan,
+	"flushall": fanOut(firstReply), "flushdb": fanOut(firstReply), "script|load": fanOut(firstReply), "script|flush": fanOut(firstReply), "script|exists": fanOut(andReplies),
 }
 
-// gathered returns a function that asks each shard, and makes one reply of theirs.
-func gathered(combine func(replies [][]byte) []byte) func(*Forwarder, *slot.Table, *Errand) resp.Value {
-	return func(f *Forwarder, t *slot.Table, e *Errand) resp.Value {
+// fanOut returns a function that sends a request to each shard, and combines their replies.
+func fanOut(combine func(replies [][]byte) []byte) func(*Forwarder, *slot.Table, *ForwardedRequest) resp.Value {
+	return func(f *Forwarder, t *slot.Table, e *ForwardedRequest) resp.Value {
 		var replies [][]byte
 		for _, s := range t.Shards {
-			v := f.persist(e, s.ID)
+			v := f.sendWithRetries(e, s.ID)
 			if v.IsError() {
 				return v
 			}
@@ -30,21 +30,21 @@ func gathered(combine func(replies [][]byte) []byte) func(*Forwarder, *slot.Tabl
 	}
 }
 
-// head returns the number in the first line of a reply, and the other lines.
-func head(reply []byte) (n int, rest []byte) {
+// splitHeader returns the number in the first line of a reply, and the other lines.
+func splitHeader(reply []byte) (n int, rest []byte) {
 	line, rest, _ := bytes.Cut(reply[1:], []byte("\r\n"))
 	n, _ = strconv.Atoi(string(line))
 	return n, rest
 }
 
-func same(replies [][]byte) []byte { return replies[0] }
+func firstReply(replies [][]byte) []byte { return replies[0] }
 
-// joined adds up integers, or joins arrays.
-func joined(replies [][]byte) []byte {
+// concatReplies adds up integers, or joins arrays.
+func concatReplies(replies [][]byte) []byte {
 	var all []byte
 	count := 0
 	for _, r := range replies {
-		n, rest := head(r)
+		n, rest := splitHeader(r)
 		count, all = count+n, append(all, rest...)
 	}
 	return append(resp.AppendHeader(nil, replies[0][0], count), all...)
@@ -52,15 +52,15 @@ func joined(replies [][]byte) []byte {
 
 func anyKey(replies [][]byte) []byte {
 	for _, i := range rand.Perm(len(replies)) {
-		if _, key := head(replies[i]); len(key) > 0 {
+		if _, key := splitHeader(replies[i]); len(key) > 0 {
 			return replies[i]
 		}
 	}
 	return replies[0]
 }
 
-// least takes equally long arrays of 0 and 1, and returns 1 where all have it.
-func least(replies [][]byte) []byte {
+// andReplies combines equally long arrays of 0 and 1 with a logical AND.
+func andReplies(replies [][]byte) []byte {
 	all := replies[0]
 	for _, r := range replies {
 		for i := range min(len(all), len(r)) {
@@ -70,11 +70,11 @@ func least(replies [][]byte) []byte {
 	return all
 }
 
-// cursorBits is how many bits a shard's own cursor has. Above them is the shard's place in the list; the whole still fits into a double.
+// cursorBits is the number of bits in a shard's own cursor. The bits above them hold the shard's index in the list; the whole cursor still fits into a double.
 const cursorBits = 42
 
 // scan goes through one shard after the other.
-func (f *Forwarder) scan(t *slot.Table, e *Errand) resp.Value {
+func (f *Forwarder) scan(t *slot.Table, e *ForwardedRequest) resp.Value {
 	args := e.Commands[0]
 	cursor, err := strconv.ParseUint(string(args[1]), 10, 64)
 	at := cursor >> cursorBits
@@ -82,8 +82,8 @@ func (f *Forwarder) scan(t *slot.Table, e *Errand) resp.Value {
 		return resp.Error("ERR invalid cursor")
 	}
 	args[1] = strconv.AppendUint(nil, cursor-at<<cursorBits, 10)
-	v := f.persist(e, t.Shards[at].ID)
-	lines := bytes.SplitN(v.Encode(e.Caller.Proto), []byte("\r\n"), 4) // of the array, the cursor's length, the cursor, and the keys
+	v := f.sendWithRetries(e, t.Shards[at].ID)
+	lines := bytes.SplitN(v.Encode(e.Caller.Proto), []byte("\r\n"), 4) // the array header, the cursor's length, the cursor, and the keys
 	if len(lines) < 4 {
 		return v
 	}

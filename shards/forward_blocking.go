@@ -29,8 +29,8 @@ const ReportEvery = time.Second
 // waitingPrefix begins a report. No reply to a blocking command is a simple string.
 const waitingPrefix = "WAITING "
 
-// changesAtOnce is how many changes one step of a search in the change feed reads.
-const changesAtOnce = 1024
+// changesPerScanMax is how many changes one step of a search in the change feed reads.
+const changesPerScanMax = 1024
 
 var errServed = errors.New("elements were taken from the keys meanwhile")
 
@@ -38,7 +38,7 @@ var errServed = errors.New("elements were taken from the keys meanwhile")
 type WaitStatus struct {
 	Ticket   uint64    `json:"ticket"`            // its position among waiting clients; the lowest is served first
 	IDs      [][]byte  `json:"ids,omitzero"`      // XREAD: its ids, with "$" and "+" resolved
-	Unserved *Unserved `json:"unserved,omitzero"` // nil for reads, and if the member cannot tell
+	Unserved *Unserved `json:"unserved,omitzero"` // nil for reads, and if the member cannot determine it
 }
 
 // Report returns the line that carries the status.
@@ -50,22 +50,22 @@ type Unserved struct {
 	Delivered []keyspace.StreamID `json:"delivered,omitzero"` // XREADGROUP: the group's last delivered id in each stream
 }
 
-// Wait is what a blocking command keeps from one member to the next.
+// Wait is the state of a blocking command that is carried from one member to the next.
 type Wait struct {
 	Spec     *command.Spec
 	Deadline time.Time  // zero if it has no timeout
-	Status   WaitStatus // the last one; Ticket is 0 until the command has waited somewhere
+	Status   WaitStatus // the last reported status; Ticket is 0 until the command has waited somewhere
 
-	sent     bool // at least once
-	reported bool // by the member to which it was sent last
+	sent     bool // the command was sent at least once
+	reported bool // the member to which it was last sent has reported a status
 }
 
-// takeReport reports whether a reply is a WaitStatus, and notes it.
+// takeReport reports whether a reply is a WaitStatus, and records it.
 func (w *Wait) takeReport(reply []byte) bool {
 	text, ok := bytes.CutPrefix(reply, []byte("+"+waitingPrefix))
 	var status WaitStatus
 	if ok && json.Unmarshal(text, &status) == nil {
-		if status.IDs == nil { // a later member gets them resolved
+		if status.IDs == nil { // a later member receives the ids already resolved, and reports none
 			status.IDs = w.Status.IDs
 		}
 		w.Status, w.reported = status, true
@@ -73,7 +73,7 @@ func (w *Wait) takeReport(reply []byte) bool {
 	return ok
 }
 
-// waited reports whether the command has found nothing somewhere. w may be nil.
+// waited reports whether the command has blocked on some member. w may be nil.
 func (w *Wait) waited() bool { return w != nil && w.Status.Ticket != 0 }
 
 // expired reports whether the command has waited for its whole timeout. w may be nil.
@@ -81,7 +81,7 @@ func (w *Wait) expired() bool {
 	return w.waited() && !w.Deadline.IsZero() && !time.Now().Before(w.Deadline)
 }
 
-// limit returns the earlier of a moment and the end of the command's waiting. w may be nil.
+// limit returns the earlier of end and the command's deadline. w may be nil.
 func (w *Wait) limit(end time.Time) time.Time {
 	if w.waited() && !w.Deadline.IsZero() && w.Deadline.Before(end) {
 		return w.Deadline
@@ -91,7 +91,7 @@ func (w *Wait) limit(end time.Time) time.Time {
 
 // nextAttempt returns the arguments with the remaining timeout and the resolved ids.
 func (w *Wait) nextAttempt(args [][]byte) [][]byte {
-	if ids := w.Status.IDs; len(ids) > 0 && len(ids) == len(w.Spec.WaitKeys(args)) {
+	if ids := w.Status.IDs; len(ids) > 0 && len(ids) == len(w.Spec.BlockingKeys(args)) {
 		args = slices.Concat(args[:len(args)-len(ids)], ids)
 	}
 	if !w.Deadline.IsZero() && (w.sent || w.waited()) {
@@ -101,62 +101,58 @@ func (w *Wait) nextAttempt(args [][]byte) [][]byte {
 	return args
 }
 
-// mayRepeat reports whether an errand whose connection has broken can be sent again without
-// taking effect twice. silent says that the watchdog has closed the connection: that member may
-// still run, and serve the command at any time.
-func (f *Forwarder) mayRepeat(id uint64, e *Errand, address string, silent bool) bool {
+// canRetry reports whether a request whose connection has broken can be sent again without taking effect twice. silent means that the watchdog has closed the connection: that member may still be running, and serve the command at any time.
+func (f *Forwarder) canRetry(id uint64, e *ForwardedRequest, address string, silent bool) bool {
 	w := e.Wait
 	switch {
-	case f.life.Err() != nil:
+	case f.ctx.Err() != nil:
 		return false
-	case e.Reads:
+	case e.ReadOnly:
 		return w == nil || w.waited()
 	case w == nil || !w.reported || w.Status.Unserved == nil || silent:
 		return false
 	}
-	f.c.rest(jobEvery) // for the member's last proposals to reach the leader
+	f.c.sleep(jobEvery) // for the member's last proposals to reach the leader
 	if f.c.ping(address) {
 		return false
 	}
 	args := e.Commands[0]
-	q := question{Sure: true, DB: e.Caller.DB, Args: w.Spec.WaitKeys(args), Data: w.Spec.ReadsFor(args), Unserved: w.Status.Unserved}
-	verdict, end := make(chan error, 1), time.Now().Add(f.c.o.Writer.Timeout())
-	f.c.within(end, func() {
-		_, err := f.c.ask(id, askMax, "UNSERVED", q)
-		for err != nil && !final(err) && time.Now().Before(end) && f.life.Err() == nil {
-			f.c.rest(retryEvery)
-			_, err = f.c.ask(id, askMax, "UNSERVED", q)
+	q := request{Linearizable: true, DB: e.Caller.DB, Args: w.Spec.BlockingKeys(args), Data: w.Spec.ConsumerGroup(args), Unserved: w.Status.Unserved}
+	outcome, end := make(chan error, 1), time.Now().Add(f.c.o.Writer.Timeout())
+	f.c.runUntil(end, func() {
+		_, err := f.c.call(id, callTimeout, "UNSERVED", q)
+		for err != nil && !isFinalError(err) && time.Now().Before(end) && f.ctx.Err() == nil {
+			f.c.sleep(retryEvery)
+			_, err = f.c.call(id, callTimeout, "UNSERVED", q)
 		}
-		verdict <- err
+		outcome <- err
 	})
-	return len(verdict) > 0 && <-verdict == nil
+	return len(outcome) > 0 && <-outcome == nil
 }
 
-// awaitLeader holds a waiting write back while its shard answers but has no leader, as that shard
-// would hold it for a client of its own. It reports whether it has waited.
-func (f *Forwarder) awaitLeader(t *slot.Table, id uint64, e *Errand) (waited bool) {
-	for ; e.Wait.waited() && !e.Reads && !e.Wait.expired() && f.life.Err() == nil; waited = true {
+// awaitLeader delays a blocked write while its shard responds but has no leader, as that shard would do for its own clients. It reports whether it has waited.
+func (f *Forwarder) awaitLeader(t *slot.Table, id uint64, e *ForwardedRequest) (waited bool) {
+	for ; e.Wait.waited() && !e.ReadOnly && !e.Wait.expired() && f.ctx.Err() == nil; waited = true {
 		h, fresh := f.c.lastHello(id)
 		if id == t.Self {
 			h.Group, fresh = f.c.o.Group(), true
 		}
-		if !fresh || h.Led {
+		if !fresh || h.HasLeader {
 			break
 		}
-		f.c.rest(retryEvery)
+		f.c.sleep(retryEvery)
 	}
 	return waited
 }
 
-// checkUnserved answers UNSERVED. It returns nil if no client can have been served from some keys
-// since a state.
-func (c *Cluster) checkUnserved(q *question) error {
+// checkUnserved handles UNSERVED. It returns nil if no client can have been served from the given keys since the given state.
+func (c *Cluster) checkUnserved(q *request) error {
 	if q.Unserved == nil {
-		return errQuestion
+		return errBadRequest
 	}
 	if len(q.Unserved.Delivered) > 0 { // consumer groups are not in the change feed
 		var now []keyspace.StreamID
-		err := read(c.machine, func(s *keyspace.Space) {
+		err := withReadLock(c.machine, func(s *keyspace.Space) {
 			view := c.machine.View(q.DB, c.machine.LogTime(), true)
 			now = view.LastDelivered(q.Args, q.Data)
 		})
@@ -171,10 +167,10 @@ func (c *Cluster) checkUnserved(q *question) error {
 		}
 		return nil
 	}
-	return c.machine.Beside(func(s *keyspace.Space) (err error) {
-		changes := keyspace.ChangeReader{Keys: true, Score: func(dst []byte, _ float64) []byte { return dst }}
+	return c.machine.WithSpace(func(s *keyspace.Space) (err error) {
+		changes := keyspace.ChangeReader{KeysOnly: true, AppendScore: func(dst []byte, _ float64) []byte { return dst }}
 		for at, end := q.Unserved.Revision, s.Store.Revision(); err == nil; {
-			if at, err = changes.Read(s, mvcc.Revision{Main: at, Sub: math.MaxUint32}, changesAtOnce, sweptBytes, removes); at >= end {
+			if at, err = changes.Read(s, mvcc.Revision{Main: at, Sub: math.MaxUint32}, changesPerScanMax, sweepBytesMax, removes); at >= end {
 				break
 			}
 		}

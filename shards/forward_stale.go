@@ -4,9 +4,7 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// READONLY reads may be stale, but those of one connection never go back in time. A forwarded read
-// could, if it goes to another member than before, or to one that has not seen its slot leave and
-// return. In these cases the member first catches up with its leader.
+// READONLY reads may be stale, but those of one connection never go back in time. A forwarded read could, if it goes to a different member than before, or to one that has not seen its slot leave and return. In these cases the member first catches up with its leader.
 
 // readSource is where a client's reads of one shard came from.
 type readSource struct {
@@ -25,8 +23,8 @@ func (f *Forwarder) keepMonotonic(t *slot.Table, id uint64, u *upstream, stale b
 	if !stale || last == now {
 		return nil
 	}
-	_, _, err := f.c.askAt(u.address, askMax, "PING", &question{Cluster: t.Cluster, To: id, Sure: true})
-	if err != nil && !is(err, errQuestion) { // release 0.3.0 says that after it has caught up
+	_, _, err := f.c.callAddress(u.address, callTimeout, "PING", &request{Cluster: t.Cluster, To: id, Linearizable: true})
+	if err != nil && !isError(err, errBadRequest) { // release 0.3.0 returns this error after it has caught up
 		return err
 	}
 	f.sources[id] = now

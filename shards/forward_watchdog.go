@@ -9,9 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-// A fixed deadline for forwarded commands would end large and blocking ones, which may take any
-// time. A member that runs bounds the others by its own write-timeout. So the deadline is on the
-// member's silence: it must send bytes on the connection, or answer PING on another one.
+// A fixed deadline for forwarded commands would abort large and blocking commands, which may take any time. A running member bounds all other commands with its own write-timeout. So the deadline applies to the member's silence: it must send bytes on the connection, or answer PING on another one.
 
 const (
 	watchdogEvery = 500 * time.Millisecond
@@ -25,10 +23,10 @@ type watchdog struct {
 	timer *time.Timer
 	state atomic.Int32
 
-	// reports is set once the member has sent a WaitStatus. It then sends one regularly, so an
+	// sendsReports is set once the member has sent a WaitStatus. It then sends one regularly, so an
 	// answer to PING does not excuse silence on the connection.
-	reports atomic.Bool
-	timeout time.Time // of a blocking read, which need not wait for a silent member any longer; or zero
+	sendsReports atomic.Bool
+	timeout      time.Time // deadline of a blocking read, after which it need not wait for a silent member; or zero
 
 	// Only check uses these.
 	received int64
@@ -36,15 +34,15 @@ type watchdog struct {
 	silence  time.Duration // counted in checks, since this process may have been frozen itself
 }
 
-// The states of a watchdog after the first, in which it runs.
+// The final states of a watchdog. The state is 0 while it runs.
 const (
 	watchdogStopped = iota + 1
 	watchdogExpired
 )
 
-func (c *Cluster) startWatchdog(u *upstream, e *Errand) *watchdog {
+func (c *Cluster) startWatchdog(u *upstream, e *ForwardedRequest) *watchdog {
 	w := &watchdog{c: c, u: u, received: u.received.Load(), answered: time.Now()}
-	if e.Reads && e.Wait != nil {
+	if e.ReadOnly && e.Wait != nil {
 		w.timeout = e.Wait.Deadline
 	}
 	w.timer = time.AfterFunc(time.Hour, w.check) // check needs the field
@@ -65,12 +63,12 @@ func (w *watchdog) check() {
 	w.silence += watchdogEvery
 	if n := w.u.received.Load(); n != w.received {
 		w.received, w.silence = n, 0
-	} else if !w.reports.Load() {
+	} else if !w.sendsReports.Load() {
 		if at := w.c.lastPing(w.u.address); at.After(w.answered) {
 			w.answered, w.silence = at, 0
 		}
 	}
-	overdue := w.reports.Load() && w.silence > ReportEvery && !w.timeout.IsZero() && time.Since(w.timeout) > watchdogEvery
+	overdue := w.sendsReports.Load() && w.silence > ReportEvery && !w.timeout.IsZero() && time.Since(w.timeout) > watchdogEvery
 	if !overdue && w.silence < max(w.c.o.Writer.Timeout(), silenceMin) {
 		w.timer.Reset(watchdogEvery)
 	} else if w.state.CompareAndSwap(0, watchdogExpired) {
@@ -80,18 +78,17 @@ func (w *watchdog) check() {
 
 // pingState is shared by all watchdogs of connections to one address.
 type pingState struct {
-	asking   bool
+	inFlight bool
 	answered time.Time
 }
 
-// lastPing returns when the member at an address last answered PING, and asks it again. It does not
-// block.
+// lastPing returns when the member at an address last answered PING, and pings it again. It does not block.
 func (c *Cluster) lastPing(address string) time.Time {
 	c.mu.Lock()
 	last := c.pings[address]
-	due := !last.asking && time.Since(last.answered) > watchdogEvery/2
+	due := !last.inFlight && time.Since(last.answered) > watchdogEvery/2
 	if due {
-		c.pings[address] = pingState{asking: true, answered: last.answered}
+		c.pings[address] = pingState{inFlight: true, answered: last.answered}
 	}
 	c.mu.Unlock()
 	if due {
@@ -111,7 +108,7 @@ func (c *Cluster) lastPing(address string) time.Time {
 // ping reports whether a node of this cluster serves at an address. Release 0.3.0 answers with an
 // error.
 func (c *Cluster) ping(address string) bool {
-	_, sent, err := c.askAt(address, helloMax, "PING", &question{})
+	_, sent, err := c.callAddress(address, helloTimeout, "PING", &request{})
 	return err == nil || sent && client.Refused(err) && !strings.HasPrefix(err.Error(), "LOADING")
 }
 

@@ -12,9 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// An address does not identify a shard. Its members may get other addresses, and a restored group
-// may take its place while the old one still has its disks. So each question names the group that
-// sends it and the group that it is meant for, and the tables record which group each shard is.
+// An address does not identify a shard. Its members may get other addresses, and a restored group may replace it while the old group still has its disks. So each request names the group that sends it and the group that it is meant for, and the tables record which group each shard is.
 
 // startupCheckMax is how long a starting node tries to reach another shard.
 const startupCheckMax = silentMax
@@ -26,11 +24,11 @@ func (c *Cluster) recordsIdentities() bool {
 	return c.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4)
 }
 
-// expected returns the identity that another shard must present. A newer one may be known from the
+// expectedIdentity returns the identity that another shard must present. A newer one may be known from the
 // shard's last Hello before this group's log has it.
-func (c *Cluster) expected(t *slot.Table, id uint64) slot.Identity {
+func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.Identity {
 	want := t.IdentityOf(id)
-	if h, _ := c.lastHello(id); h.Table != nil && !h.Table.Doubt && h.identity().Generation > want.Generation {
+	if h, _ := c.lastHello(id); h.Table != nil && !h.Table.Suspended && h.identity().Generation > want.Generation {
 		return h.identity()
 	}
 	return want
@@ -39,39 +37,38 @@ func (c *Cluster) expected(t *slot.Table, id uint64) slot.Identity {
 // identity needs a Hello with a table.
 func (h *Hello) identity() slot.Identity { return h.Table.OwnIdentity(h.ID) }
 
-// IsMeant reports whether this node belongs to the group for which a request is meant. A restored
+// IsIntendedGroup reports whether this node belongs to the group for which a request is meant. A restored
 // group always does: it serves no slots, and other restored shards have to reach it.
-func (c *Cluster) IsMeant(t *slot.Table, want slot.Identity) bool {
-	return want.Generation == 0 || t.Doubt || !want.Excludes(t.OwnIdentity(c.o.Group().ID))
+func (c *Cluster) IsIntendedGroup(t *slot.Table, want slot.Identity) bool {
+	return want.Generation == 0 || t.Suspended || !want.Excludes(t.OwnIdentity(c.o.Group().ID))
 }
 
-// fromReplacedGroup reports whether a question must be refused for its sender. A replaced group may
-// only learn of its replacement, or rejoin. Release 0.3.0 does not name its group.
-func fromReplacedGroup(t *slot.Table, verb string, q *question) bool {
-	rejoins := verb == "CHANGE" && q.Change != nil && (q.Change.Op == slot.Fence || q.Change.Op == slot.Locate)
+// fromReplacedGroup reports whether a request must be refused because of its sender. A replaced group may only learn of its replacement, or rejoin. Release 0.3.0 does not name its group.
+func fromReplacedGroup(t *slot.Table, verb string, q *request) bool {
+	rejoins := verb == "CHANGE" && q.Change != nil && (q.Change.Op == slot.Fence || q.Change.Op == slot.SetAddresses)
 	return verb != "HELLO" && !rejoins && q.Sender.Group != 0 && t.IdentityOf(q.From).Excludes(q.Sender)
 }
 
-// CheckStanding returns when this node knows whether its group was replaced or removed while the
+// CheckMembership returns when this node knows whether its group was replaced or removed while the
 // node was down. The node must not serve clients before. If no other shard answers within
 // startupCheckMax, the node serves anyway, as one shard's outage must not stop the others.
-func (c *Cluster) CheckStanding() {
-	c.answering.Store(true) // shards that start together ask each other
+func (c *Cluster) CheckMembership() {
+	c.ready.Store(true) // shards that start together ask each other
 	started := time.Now()
-	for end := started.Add(startupCheckMax); c.life.Err() == nil; c.rest(retryEvery) {
+	for end := started.Add(startupCheckMax); c.ctx.Err() == nil; c.sleep(retryEvery) {
 		t := c.machine.Slots()
-		if t == nil || t.Doubt || len(t.Shards) == 1 && t.First() == t.Self {
+		if t == nil || t.Suspended || len(t.Shards) == 1 && t.First() == t.Self {
 			return
 		}
-		c.within(end, func() {
-			_ = each(t, func(_ int, id uint64) error {
+		c.runUntil(end, func() {
+			_ = forEachShard(t, func(_ int, id uint64) error {
 				if id == t.Self {
 					return nil
 				}
-				return c.surveyOne(id, true)
+				return c.pollPeer(id, true)
 			})
 		})
-		answered, err := c.applyStanding(t, started)
+		answered, err := c.applyMembership(t, started)
 		if err == nil && answered {
 			return
 		}
@@ -82,12 +79,12 @@ func (c *Cluster) CheckStanding() {
 	}
 }
 
-// applyStanding puts into the log what the answers since a moment say about this group.
-func (c *Cluster) applyStanding(t *slot.Table, since time.Time) (answered bool, err error) {
+// applyMembership records in the log what the responses received after since say about this group.
+func (c *Cluster) applyMembership(t *slot.Table, since time.Time) (answered bool, err error) {
 	for _, s := range t.Shards {
 		var h Hello
 		c.withPeer(s.ID, func(p *peer) {
-			if !p.heard.Before(since) {
+			if !p.helloAt.Before(since) {
 				h = p.hello
 			}
 		})
@@ -95,15 +92,15 @@ func (c *Cluster) applyStanding(t *slot.Table, since time.Time) (answered bool, 
 			continue
 		}
 		if answered = true; c.isReplaced(t, h.Table) || h.Table.Shard(t.Self) == nil {
-			err = cmp.Or(err, c.learn(h.Table))
+			err = cmp.Or(err, c.mergeTable(h.Table))
 		}
 	}
 	return answered, err
 }
 
-// within runs work on a goroutine of its own, and waits for it until a deadline at most.
-func (c *Cluster) within(deadline time.Time, work func()) {
-	ctx, cancel := context.WithDeadline(c.life, deadline)
+// runUntil runs work on a new goroutine, and waits for it until the deadline at most.
+func (c *Cluster) runUntil(deadline time.Time, work func()) {
+	ctx, cancel := context.WithDeadline(c.ctx, deadline)
 	defer cancel()
 	c.Go(func() {
 		defer cancel()
@@ -120,7 +117,7 @@ func (c *Cluster) isReplaced(t, other *slot.Table) bool {
 
 // retire stops this group from serving. Like a restored group, it keeps its keys.
 func (c *Cluster) retire(by *slot.Shard) error {
-	err := c.change(slot.Change{Op: slot.Doubt}, nil)
+	err := c.change(slot.Change{Op: slot.Suspend}, nil)
 	if err == nil {
 		c.o.Log.Error("A restored group has replaced this shard. This group serves no slots: stop it for good",
 			"group", members.FormatID(by.Group), "addresses", by.Addresses)
@@ -128,30 +125,28 @@ func (c *Cluster) retire(by *slot.Shard) error {
 	return err
 }
 
-// noteSender remembers where the shard that asks says that its members are. A node that starts asks
-// with Sure. It is greeted before it gets the answer, so that clients are sent there once it serves.
-func (c *Cluster) noteSender(t *slot.Table, q *question) {
-	if len(q.Addresses) == 0 || q.From == t.Self || t.Shard(q.From) == nil || c.expected(t, q.From).Excludes(q.Sender) {
+// recordSender records the member addresses that the requesting shard has announced. A starting node sends its request with Linearizable. This node fetches its Hello before it responds, so that clients are sent there as soon as it serves.
+func (c *Cluster) recordSender(t *slot.Table, q *request) {
+	if len(q.Addresses) == 0 || q.From == t.Self || t.Shard(q.From) == nil || c.expectedIdentity(t, q.From).Excludes(q.Sender) {
 		return
 	}
 	missed := false
 	c.withPeer(q.From, func(p *peer) {
 		// Without a recorded identity, only the last answer tells which group the shard is.
-		if h := &p.hello; h.Table == nil || h.Table.Doubt || h.ID == q.Sender.Group || q.Sender.Generation > 0 {
+		if h := &p.hello; h.Table == nil || h.Table.Suspended || h.ID == q.Sender.Group || q.Sender.Generation > 0 {
 			p.announced, missed = q.Addresses, p.failed
 		}
 	})
-	if missed && q.Sure {
-		c.within(time.Now().Add(jobEvery), func() { _, _ = c.greet(q.From, false) })
+	if missed && q.Linearizable {
+		c.runUntil(time.Now().Add(jobEvery), func() { _, _ = c.fetchHello(q.From, false) })
 	}
 }
 
-// rumoredAddresses returns where a shard that does not answer may be now, according to itself and
-// to the other shards. It needs the lock.
-func (c *Cluster) rumoredAddresses(id uint64) []string {
+// candidateAddresses returns where an unresponsive shard may be now, according to itself and to the other shards. The caller holds mu.
+func (c *Cluster) candidateAddresses(id uint64) []string {
 	var list []string
 	for _, p := range c.peers {
-		if t := p.hello.Table; t != nil && !t.Doubt && t.Shard(id) != nil {
+		if t := p.hello.Table; t != nil && !t.Suspended && t.Shard(id) != nil {
 			list = append(list, t.Shard(id).Addresses...)
 		}
 	}
@@ -163,25 +158,25 @@ func (c *Cluster) rumoredAddresses(id uint64) []string {
 // ones. It reports false if the address is not that of such a shard. It needs no third shard.
 func (c *Cluster) relocate(t *slot.Table, address string) (done bool, err error) {
 	missing := func(s slot.Shard) (is bool) {
-		c.withPeer(s.ID, func(p *peer) { is = s.ID != t.Self && (p.failed || time.Since(p.heard) > helloEvery+helloMax) })
+		c.withPeer(s.ID, func(p *peer) { is = s.ID != t.Self && (p.failed || time.Since(p.helloAt) > helloEvery+helloTimeout) })
 		return is
 	}
 	if !slices.ContainsFunc(t.Shards, missing) { // a new group would log the key of the shards as a wrong password
 		return false, nil
 	}
-	a, _, err := c.askAt(address, askMax, "HELLO", &question{Cluster: t.Cluster, Sure: true})
-	if err != nil || a.Hello.Table == nil || a.Hello.Table.Self == t.Self || !t.Stays(a.Hello.Table.Self) {
+	a, _, err := c.callAddress(address, callTimeout, "HELLO", &request{Cluster: t.Cluster, Linearizable: true})
+	if err != nil || a.Hello.Table == nil || a.Hello.Table.Self == t.Self || !t.IsActive(a.Hello.Table.Self) {
 		return false, nil
 	}
-	return true, c.noteFound(t, address, a.Hello)
+	return true, c.recordLocation(t, address, a.Hello)
 }
 
-// noteFound records the addresses of a shard of this cluster that an operator has pointed at.
-func (c *Cluster) noteFound(t *slot.Table, address string, h *Hello) error {
+// recordLocation records the addresses of a shard of this cluster whose new address an operator has given.
+func (c *Cluster) recordLocation(t *slot.Table, address string, h *Hello) error {
 	id := h.Table.Self
-	now, err := c.greet(id, true)
+	now, err := c.fetchHello(id, true)
 	switch {
-	case h.Table.Doubt || c.expected(t, id).Excludes(h.identity()) || err == nil && now.ID != h.ID && !now.Table.Doubt:
+	case h.Table.Suspended || c.expectedIdentity(t, id).Excludes(h.identity()) || err == nil && now.ID != h.ID && !now.Table.Suspended:
 		return errors.New(address + " was restored from a backup of a shard, or was replaced by one: see RAFT SHARD REJOIN")
 	case err == nil && now.ID == h.ID:
 		return nil
@@ -189,21 +184,20 @@ func (c *Cluster) noteFound(t *slot.Table, address string, h *Hello) error {
 	if err := c.locate(h); err != nil {
 		return err
 	}
-	_, err = c.greet(id, true)
+	_, err = c.fetchHello(id, true)
 	return err
 }
 
-// identifyRejoiner completes the Locate of a group that rejoins with release 0.3.0. Without an
-// identity it would be taken for a group that the recorded one has replaced.
+// identifyRejoiner completes the SetAddresses of a group that rejoins with release 0.3.0. Without an identity it would be mistaken for a group that the recorded one has replaced.
 func (c *Cluster) identifyRejoiner(t *slot.Table, change *slot.Change) error {
 	recorded := t.IdentityOf(change.Shard)
-	if change.Op != slot.Locate || change.Generation > 0 || recorded.Generation == 0 {
+	if change.Op != slot.SetAddresses || change.Generation > 0 || recorded.Generation == 0 {
 		return nil
 	}
 	err := errNoShard
 	for _, address := range change.Addresses {
-		var a *answer
-		if a, _, err = c.askAt(address, helloMax, "HELLO", &question{Cluster: t.Cluster, To: change.Shard}); err == nil {
+		var a *response
+		if a, _, err = c.callAddress(address, helloTimeout, "HELLO", &request{Cluster: t.Cluster, To: change.Shard}); err == nil {
 			if a.Hello.ID != recorded.Group {
 				change.Identity = slot.Identity{Group: a.Hello.ID, Generation: recorded.Generation + 1}
 			}

@@ -5,23 +5,23 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// A leader has more work than the other members. After failures one machine may lead many shards. Machines are told apart by their host names.
+// A leader has more work than the other members. After failures one machine may lead many shards. Machines are identified by their host names.
 
-// spreadLeaders hands leaderships over until the machines lead about equally many shards. A shard that does not manage that keeps its leader.
+// spreadLeaders transfers leaderships until all machines lead about the same number of shards. A shard whose transfer fails keeps its leader.
 func (c *Cluster) spreadLeaders(t *slot.Table) {
 	groups := make([]Group, len(t.Shards))
-	_ = each(t, func(i int, id uint64) error {
-		if h, err := c.greet(id, true); err == nil && h.Led && len(h.Nodes) > 0 {
+	_ = forEachShard(t, func(i int, id uint64) error {
+		if h, err := c.fetchHello(id, true); err == nil && h.HasLeader && len(h.Nodes) > 0 {
 			groups[i] = h.Group
 		}
 		return nil
 	})
 	chosen := chooseLeaders(groups)
-	_ = each(t, func(i int, id uint64) error {
+	_ = forEachShard(t, func(i int, id uint64) error {
 		if chosen[i] == 0 {
 			return nil
 		}
-		if _, err := c.ask(id, askMax, "LEAD", question{Node: groups[i].Nodes[chosen[i]].ID}); err != nil {
+		if _, err := c.call(id, callTimeout, "LEAD", request{Node: groups[i].Nodes[chosen[i]].ID}); err != nil {
 			c.o.Log.Warn("A shard keeps its leader", "shard", members.FormatID(id), "err", err)
 		}
 		return nil
@@ -41,7 +41,7 @@ func chooseLeaders(groups []Group) []int {
 		moved = false
 		for i, g := range groups {
 			for at, n := range g.Nodes {
-				if from := g.Nodes[chosen[i]].Host; n.Up && n.Votes && leads[n.Host]+2 <= leads[from] {
+				if from := g.Nodes[chosen[i]].Host; n.Up && n.IsVoter && leads[n.Host]+2 <= leads[from] {
 					leads[from]--
 					leads[n.Host]++
 					chosen[i], moved = at, true

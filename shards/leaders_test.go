@@ -20,7 +20,7 @@ func TestChooseLeaders(t *testing.T) {
 		for word := range strings.FieldsSeq(shards) {
 			var g Group
 			for _, host := range strings.Trim(word, "-") {
-				g.Nodes = append(g.Nodes, Node{Host: strings.ToLower(string(host)), Up: true, Votes: host >= 'a'})
+				g.Nodes = append(g.Nodes, Node{Host: strings.ToLower(string(host)), Up: true, IsVoter: host >= 'a'})
 			}
 			groups = append(groups, g)
 		}

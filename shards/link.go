@@ -20,77 +20,76 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// Shards ask each other on their client ports: RAFT SHARD-CALL verb question. The question is JSON. The reply is an array: the answer as JSON,
-// and behind it the pieces of a page.
+// Shards call each other on their client ports: RAFT SHARD-CALL verb request. The request is JSON. The reply is an array: the response as JSON, followed by the pieces of a page.
 
-// Limits of questions.
+// Limits of requests.
 const (
-	helloMax = 2 * time.Second  // for a login, and for answers from memory
-	askMax   = 10 * time.Second // for answers that need the log
-	longMax  = 5 * time.Minute  // for answers that look at all keys
-	idleMax  = 4                // connections that are kept to one address
+	helloTimeout    = 2 * time.Second  // for a login, and for responses from memory
+	callTimeout     = 10 * time.Second // for responses that need the log
+	longCallTimeout = 5 * time.Minute  // for responses that scan all keys
+	idleConnsMax    = 4                // per address
 
-	answerMax = math.MaxInt32 // bytes of an answer from a shard of this cluster; a page may have the longest string
+	responseBytesMax = math.MaxInt32 // for a response from a shard of this cluster; a page may contain a string of the maximum size
 )
 
-// question has the arguments of all verbs: see Cluster.answer.
-type question struct {
+// request has the arguments of all verbs: see Cluster.handle.
+type request struct {
 	Cluster uint64 `json:"cluster"`
 	From    uint64 `json:"from"`
 	To      uint64 `json:"to"` // an address may belong to another shard by now
 
-	Sender    slot.Identity `json:"sender,omitzero"`    // the group that asks
+	Sender    slot.Identity `json:"sender,omitzero"`    // the group that sends the request
 	Receiver  slot.Identity `json:"receiver,omitzero"`  // the group that it expects
-	Addresses []string      `json:"addresses,omitzero"` // HELLO: of the members of the group that asks, unless that was restored
+	Addresses []string      `json:"addresses,omitzero"` // HELLO: the addresses of the sender's members, unless the sender was restored
 
-	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the version in force in the shard that asks; 0 before release 0.4.0
+	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the version in force in the sending shard; 0 before release 0.4.0
 
-	Have   uint64       `json:"have,omitzero"` // Hello.Seal of the table that the asking node has
-	Sure   bool         `json:"sure,omitzero"` // the answer must have all that was committed before
-	Change *slot.Change `json:"change,omitzero"`
-	Data   []byte       `json:"data,omitzero"`
-	Slots  slot.Set     `json:"slots,omitzero"`
-	Args   [][]byte     `json:"args,omitzero"`
-	Node   uint64       `json:"node,omitzero"`
+	KnownTableHash uint64       `json:"have,omitzero"` // Hello.TableHash of the table that the sender has
+	Linearizable   bool         `json:"sure,omitzero"` // the response must reflect everything that was committed before
+	Change         *slot.Change `json:"change,omitzero"`
+	Data           []byte       `json:"data,omitzero"`
+	Slots          slot.Set     `json:"slots,omitzero"`
+	Args           [][]byte     `json:"args,omitzero"`
+	Node           uint64       `json:"node,omitzero"`
 
 	DB       uint32    `json:"db,omitzero"`
 	Unserved *Unserved `json:"unserved,omitzero"`
 }
 
-// answer has the results of all verbs.
-type answer struct {
+// response has the results of all verbs.
+type response struct {
 	Hello  *Hello `json:"hello,omitzero"`
 	Data   []byte `json:"data,omitzero"`
-	Serial uint64 `json:"serial,omitzero"` // of users
+	Serial uint64 `json:"serial,omitzero"` // the serial number of the users
 	Sizes  []Size `json:"sizes,omitzero"`
 
-	Next      mvcc.Place `json:"next,omitzero"`
-	Newest    bool       `json:"newest,omitzero"`
-	Semantics uint64     `json:"semantics,omitzero"`
+	Next      mvcc.CopyCursor `json:"next,omitzero"`
+	Newest    bool            `json:"newest,omitzero"`
+	Semantics uint64          `json:"semantics,omitzero"`
 	pieces    [][]byte
 }
 
-// line is a connection to a node of another shard.
-type line struct {
+// peerConn is a connection to a node of another shard.
+type peerConn struct {
 	*client.Conn
 	raw   net.Conn
 	close func()
 }
 
 // dial connects and logs in with the key of the shards. Without a key it logs in as masteruser. The connection is closed when ctx ends.
-func (c *Cluster) dial(ctx context.Context, address, key string) (*line, error) {
+func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, error) {
 	view := c.o.Conf.View()
 	conn, err := members.Connect(ctx, view, address)
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	l := &line{client.Over(conn), conn, func() { stop(); conn.Close() }}
+	l := &peerConn{client.NewConn(conn), conn, func() { stop(); conn.Close() }}
 	if key != "" {
-		l.Allow(answerMax)
-		_, err = l.Do(helloMax, "AUTH", keyspace.ShardsUser, key)
+		l.SetReplyLimit(responseBytesMax)
+		_, err = l.Do(helloTimeout, "AUTH", keyspace.ShardsUser, key)
 	} else if password := view.String("masterauth"); password != "" {
-		_, err = l.Do(helloMax, "AUTH", cmp.Or(view.String("masteruser"), "default"), password)
+		_, err = l.Do(helloTimeout, "AUTH", cmp.Or(view.String("masteruser"), "default"), password)
 	}
 	if err != nil {
 		l.close()
@@ -99,13 +98,13 @@ func (c *Cluster) dial(ctx context.Context, address, key string) (*line, error) 
 	return l, nil
 }
 
-func (l *line) ask(within time.Duration, verb string, q *question) (*answer, error) {
+func (l *peerConn) call(within time.Duration, verb string, q *request) (*response, error) {
 	r, err := l.Do(within, "RAFT", "SHARD-CALL", verb, string(slot.Encode(q)))
 	if err != nil {
 		return nil, err
 	}
-	var a answer
-	if len(r.List) == 0 || json.Unmarshal([]byte(r.List[0].Text), &a) != nil || a.Hello == nil && greets(verb) {
+	var a response
+	if len(r.List) == 0 || json.Unmarshal([]byte(r.List[0].Text), &a) != nil || a.Hello == nil && returnsHello(verb) {
 		return nil, client.ErrReply
 	}
 	for _, piece := range r.List[1:] {
@@ -114,39 +113,39 @@ func (l *line) ask(within time.Duration, verb string, q *question) (*answer, err
 	return &a, nil
 }
 
-// greets reports whether the answer to a verb has a Hello.
-func greets(verb string) bool { return verb == "HELLO" || verb == "CHANGE" || verb == "FIT" }
+// returnsHello reports whether the response to a verb has a Hello.
+func returnsHello(verb string) bool { return verb == "HELLO" || verb == "CHANGE" || verb == "FIT" }
 
-// askAt asks the node at an address, over a connection that is kept for the next question. sent reports whether the node may have got it.
-func (c *Cluster) askAt(address string, within time.Duration, verb string, q *question) (a *answer, sent bool, err error) {
-	if l := c.borrow(address); l != nil {
-		a, err = l.ask(within, verb, q)
-		c.giveBack(address, l, err)
+// callAddress sends a request to the node at an address, over a pooled connection. sent reports whether the node may have received it.
+func (c *Cluster) callAddress(address string, within time.Duration, verb string, q *request) (a *response, sent bool, err error) {
+	if l := c.takeIdleConn(address); l != nil {
+		a, err = l.call(within, verb, q)
+		c.releaseConn(address, l, err)
 		if err == nil || client.Refused(err) || os.IsTimeout(err) || verb == "RELAY" { // otherwise the node may have restarted
 			return a, true, err
 		}
 	}
-	l, err := c.dial(c.life, address, c.o.Key())
+	l, err := c.dial(c.ctx, address, c.o.Key())
 	if err != nil {
 		return nil, false, err
 	}
-	a, err = l.ask(within, verb, q)
-	c.giveBack(address, l, err)
+	a, err = l.call(within, verb, q)
+	c.releaseConn(address, l, err)
 	return a, true, err
 }
 
-// giveBack keeps or closes a connection whose question has ended with err.
-func (c *Cluster) giveBack(address string, l *line, err error) {
-	var closing []*line
+// releaseConn pools or closes a connection whose request has finished with err.
+func (c *Cluster) releaseConn(address string, l *peerConn, err error) {
+	var closing []*peerConn
 	c.mu.Lock()
 	switch {
 	case err != nil && !client.Refused(err): // the others are probably broken too
-		closing = append(c.idle[address], l)
-		delete(c.idle, address)
-	case len(c.idle[address]) == idleMax:
-		closing = []*line{l}
+		closing = append(c.idleConns[address], l)
+		delete(c.idleConns, address)
+	case len(c.idleConns[address]) == idleConnsMax:
+		closing = []*peerConn{l}
 	default:
-		c.idle[address] = append(c.idle[address], l)
+		c.idleConns[address] = append(c.idleConns[address], l)
 	}
 	c.mu.Unlock()
 	for _, l := range closing {
@@ -154,39 +153,39 @@ func (c *Cluster) giveBack(address string, l *line, err error) {
 	}
 }
 
-func (c *Cluster) borrow(address string) (l *line) {
+func (c *Cluster) takeIdleConn(address string) (l *peerConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if list := c.idle[address]; len(list) > 0 {
-		l, c.idle[address] = list[0], list[1:] // the oldest, so that none is closed for being idle
+	if list := c.idleConns[address]; len(list) > 0 {
+		l, c.idleConns[address] = list[0], list[1:] // the oldest, so that none is closed for being idle
 	}
 	return l
 }
 
-// ask asks a shard, which may be this one. It tries one member after the other, the leader first. So all questions but RELAY may arrive twice.
-func (c *Cluster) ask(id uint64, within time.Duration, verb string, q question) (*answer, error) {
+// call sends a request to a shard, which may be this one. It tries one member after the other, the leader first. So all requests except RELAY may arrive twice.
+func (c *Cluster) call(id uint64, within time.Duration, verb string, q request) (*response, error) {
 	t := c.machine.Slots()
 	if t == nil {
-		return nil, slot.ErrAlone
+		return nil, slot.ErrNotShard
 	}
 	if q.Cluster, q.From, q.To = t.Cluster, t.Self, id; id == t.Self {
-		return c.answer(verb, &q)
+		return c.handle(verb, &q)
 	}
 	own := c.o.Group()
-	if q.Sender, q.Receiver = t.OwnIdentity(own.ID), c.expected(t, id); verb == "HELLO" && !t.Doubt {
+	if q.Sender, q.Receiver = t.OwnIdentity(own.ID), c.expectedIdentity(t, id); verb == "HELLO" && !t.Suspended {
 		q.Addresses = own.addresses()
 	}
-	fault := errors.New("it is not in the cluster")
-	var restored *answer
+	lastErr := errors.New("it is not in the cluster")
+	var restored *response
 	for _, address := range c.addresses(t, id) {
-		a, sent, err := c.askAt(address, within, verb, &q)
+		a, sent, err := c.callAddress(address, within, verb, &q)
 		if err == nil && verb == "HELLO" {
 			h := *a.Hello
 			if h.Table == nil {
 				last, _ := c.lastHello(id)
 				h.Table = last.Table
 			}
-			if h.Table != nil && h.Table.Doubt { // the shard itself may still run at its other addresses
+			if h.Table != nil && h.Table.Suspended { // the shard itself may still run at its other addresses
 				restored = cmp.Or(restored, a)
 				continue
 			}
@@ -194,33 +193,33 @@ func (c *Cluster) ask(id uint64, within time.Duration, verb string, q question) 
 				err = errOtherShard
 			}
 		}
-		if err == nil || sent && (verb == "RELAY" || final(err)) {
-			c.withPeer(id, func(p *peer) { p.best = address })
+		if err == nil || sent && (verb == "RELAY" || isFinalError(err)) {
+			c.withPeer(id, func(p *peer) { p.preferred = address })
 			return a, err
 		}
-		c.noteFailure(id, address, err)
-		fault = err
+		c.recordFailure(id, address, err)
+		lastErr = err
 	}
 	if restored != nil {
 		return restored, nil
 	}
-	return nil, fmt.Errorf("CLUSTERDOWN shard %s does not answer: %s", members.FormatID(id), fault.Error())
+	return nil, fmt.Errorf("CLUSTERDOWN shard %s does not answer: %s", members.FormatID(id), lastErr.Error())
 }
 
-// noteFailure keeps clients away from an address at which another group answers.
-func (c *Cluster) noteFailure(id uint64, address string, err error) {
+// recordFailure keeps clients away from an address at which another group answers.
+func (c *Cluster) recordFailure(id uint64, address string, err error) {
 	c.withPeer(id, func(p *peer) {
-		if p.best == address {
-			p.best = ""
+		if p.preferred == address {
+			p.preferred = ""
 		}
-		if isStranger(err) && !slices.Contains(p.strangers, address) {
-			p.strangers = append(slices.Clip(p.strangers), address)
+		if isWrongGroup(err) && !slices.Contains(p.wrongGroupAddrs, address) {
+			p.wrongGroupAddrs = append(slices.Clip(p.wrongGroupAddrs), address)
 		}
 	})
 }
 
-// final reports whether an error is a reply that other members of the shard would give too.
-func final(err error) bool {
+// isFinalError reports whether an error is a reply that other members of the shard would give too.
+func isFinalError(err error) bool {
 	code, _, _ := strings.Cut(err.Error(), " ")
 	return client.Refused(err) && !slices.Contains([]string{"LOADING", "TIMEOUT", "NOQUORUM", "TRYAGAIN"}, code)
 }
@@ -232,9 +231,9 @@ func (c *Cluster) addresses(t *slot.Table, id uint64) (list []string) {
 		return nil
 	}
 	c.withPeer(id, func(p *peer) {
-		known := slices.Concat([]string{p.best}, p.hello.addresses(), s.Addresses)
-		if p.failed || p.hello.Table != nil && p.hello.Table.Doubt {
-			known = append(known, c.rumoredAddresses(id)...)
+		known := slices.Concat([]string{p.preferred}, p.hello.addresses(), s.Addresses)
+		if p.failed || p.hello.Table != nil && p.hello.Table.Suspended {
+			known = append(known, c.candidateAddresses(id)...)
 		}
 		for _, a := range known {
 			if a != "" && !slices.Contains(list, a) {
@@ -245,14 +244,14 @@ func (c *Cluster) addresses(t *slot.Table, id uint64) (list []string) {
 	return list
 }
 
-// changeAt proposes a change in another shard, and returns its table behind that.
+// changeAt proposes a change in another shard, and returns that shard's table after the change.
 func (c *Cluster) changeAt(id uint64, change slot.Change) (*slot.Table, error) {
-	a, err := c.ask(id, askMax, "CHANGE", question{Change: &change})
+	a, err := c.call(id, callTimeout, "CHANGE", request{Change: &change})
 	if err != nil {
 		return nil, err
 	}
 	if a.Hello.Table == nil {
-		return nil, slot.ErrAlone
+		return nil, slot.ErrNotShard
 	}
 	return a.Hello.Table, nil
 }

@@ -5,22 +5,22 @@ package shards
 
 // Limits of the messages for one shard.
 const (
-	outboxBytesMax = 32 << 20 // that wait; further ones are dropped
-	relayedBytes   = 1 << 20  // that are sent at once, about
-	textOverhead   = 16       // bytes that a channel or a message counts for in addition
+	outboxBytesMax  = 32 << 20 // queued bytes; further messages are dropped
+	relayBatchBytes = 1 << 20  // approximate size of one request
+	textOverhead    = 16       // bytes that are counted for each channel and message in addition to its length
 )
 
-// outbox has the channels and messages, in turn, that wait for one shard.
+// outbox has the alternating channels and messages that are queued for one shard.
 type outbox struct {
 	list    []string
 	bytes   int
 	sending bool
 }
 
-// Relay sends channels and messages, in turn, to all other shards. It does not block.
+// Relay sends a list of alternating channels and messages to all other shards. It does not block.
 func (c *Cluster) Relay(list []string) {
 	t, size := c.machine.Slots(), 0
-	if t == nil || t.Doubt {
+	if t == nil || t.Suspended {
 		return
 	}
 	for _, text := range list {
@@ -48,14 +48,14 @@ func (c *Cluster) sendMessages(id uint64) {
 			return
 		}
 		c.o.Writer.AwaitSync()
-		if _, err := c.ask(id, askMax, "RELAY", question{Args: args}); err != nil {
-			c.rest(jobEvery)
+		if _, err := c.call(id, callTimeout, "RELAY", request{Args: args}); err != nil {
+			c.sleep(jobEvery)
 		}
 	}
 }
 
 func (o *outbox) take() (args [][]byte) {
-	for size := 0; len(o.list) > 0 && size < relayedBytes; o.list = o.list[2:] {
+	for size := 0; len(o.list) > 0 && size < relayBatchBytes; o.list = o.list[2:] {
 		n := len(o.list[0]) + len(o.list[1]) + 2*textOverhead
 		args, size, o.bytes = append(args, []byte(o.list[0]), []byte(o.list[1])), size+n, o.bytes-n
 	}

@@ -11,51 +11,51 @@ import (
 )
 
 var (
-	notServed = resp.Error("CLUSTERDOWN Hash slot not served")
-	doubted   = resp.Error("CLUSTERDOWN " + slot.ErrDoubt.Error())
-	moving    = command.ErrorReply(command.ErrMoving)
+	notServedReply = resp.Error("CLUSTERDOWN Hash slot not served")
+	suspendedReply = resp.Error("CLUSTERDOWN " + slot.ErrSuspended.Error())
+	movingReply    = command.ErrorReply(command.ErrMoving)
 )
 
-// owner returns the shard that has a slot as far as this node knows, and whether the slot is about to get another one.
+// owner returns the shard that owns a slot as far as this node knows, and whether the owner is about to change.
 func (c *Cluster) owner(t *slot.Table, n int) (id uint64, changing bool) {
 	span := t.Spans.At(n)
 	c.mu.Lock()
-	if c.known != nil {
-		if heard := c.known.At(n); heard.Epoch > span.Epoch && t.Shard(heard.Owner) != nil {
-			span = heard
+	if c.peerSpans != nil {
+		if reported := c.peerSpans.At(n); reported.Epoch > span.Epoch && t.Shard(reported.Owner) != nil {
+			span = reported
 		}
 	}
 	c.mu.Unlock()
-	if t.Out != nil && t.Out.Slots.Has(n) && span.Epoch <= t.Out.Epoch {
-		return t.Out.Other, true
+	if t.Handoff != nil && t.Handoff.Slots.Has(n) && span.Epoch <= t.Handoff.Epoch {
+		return t.Handoff.Peer, true
 	}
-	return span.Owner, span.Owner == t.Self || t.In != nil && t.In.Closing && t.In.Slots.Has(n)
+	return span.Owner, span.Owner == t.Self || t.Import != nil && t.Import.CaughtUp && t.Import.Slots.Has(n)
 }
 
-// Route returns the reply for a slot that the table does not serve. If changing is true, the request had better wait: in a moment this node knows more.
+// Route returns the reply for a slot that the table does not serve. If changing is true, the request should wait, because this node will soon know more.
 func (c *Cluster) Route(t *slot.Table, n int, secure bool) (reply resp.Value, changing bool) {
 	id, changing := c.owner(t, n)
 	s := t.Shard(id)
 	switch {
-	case t.Doubt:
-		return doubted, false
+	case t.Suspended:
+		return suspendedReply, false
 	case s == nil || t.Lost.Has(n):
-		return notServed, false
-	case id == t.Self: // this node has not applied yet what others know
-		return moving, true
+		return notServedReply, false
+	case id == t.Self: // this node has not yet applied what other shards know
+		return movingReply, true
 	}
-	nodes := c.shown(s).Nodes
-	if len(nodes) == 0 || c.silent(id) {
+	nodes := c.visibleHello(s).Nodes
+	if len(nodes) == 0 || c.isSilent(id) {
 		return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied"), false
 	}
 	return resp.Error(fmt.Sprintf("MOVED %d %s:%d", n, nodes[0].Host, nodes[0].PortFor(secure))), changing
 }
 
-// Redirect is Route for a request whose client is not known. If the port depends on the client, that has to ask again.
+// Redirect is Route for a request whose client is not known. If the port depends on the client, the client has to retry.
 func (c *Cluster) Redirect(t *slot.Table, n int) resp.Value {
 	plain, _ := c.Route(t, n, false)
 	if secure, _ := c.Route(t, n, true); !bytes.Equal(plain.Text(), secure.Text()) {
-		return moving
+		return movingReply
 	}
 	return plain
 }

@@ -23,7 +23,7 @@ func TestPlan(t *testing.T) {
 			sizes[n].Bytes = 5000 + rng.Int64N(2000)
 		}
 		sizes[7].Bytes += c.hot
-		list := make([]holding, c.shards)
+		list := make([]shardPlan, c.shards)
 		list[0].slots = slot.Range(0, slot.Count-1)
 		for round := range 3 {
 			if round == 1 && c.leaving > 0 {
@@ -31,25 +31,25 @@ func TestPlan(t *testing.T) {
 			}
 			plan(list, sizes, round != 1)
 			var moved slot.Set
-			least, most, count := int64(math.MaxInt64), int64(0), 0
+			lo, hi, count := int64(math.MaxInt64), int64(0), 0
 			for _, h := range list {
-				if moved = moved.With(h.gets); !h.leaving {
-					least, most = min(least, h.bytes), max(most, h.bytes)
+				if moved = moved.With(h.incoming); !h.leaving {
+					lo, hi = min(lo, h.bytes), max(hi, h.bytes)
 				}
 			}
 			for i, h := range list {
-				if list[i] = (holding{slots: h.slots.Without(moved).With(h.gets), leaving: h.leaving}); !h.leaving {
+				if list[i] = (shardPlan{slots: h.slots.Without(moved).With(h.incoming), leaving: h.leaving}); !h.leaving {
 					count += list[i].slots.Len()
 				}
 			}
-			if count != slot.Count || c.hot == 0 && most > least+least/10 || round == 2 && moved.Len() > c.shards {
-				t.Errorf("%+v, round %d: %d slots, %d to %d bytes a shard, %d slots move", c, round, count, least, most, moved.Len())
+			if count != slot.Count || c.hot == 0 && hi > lo+lo/10 || round == 2 && moved.Len() > c.shards {
+				t.Errorf("%+v, round %d: %d slots, %d to %d bytes a shard, %d slots move", c, round, count, lo, hi, moved.Len())
 			}
 		}
 	}
 }
 
-// FuzzReadReply: a reply is a beginning of what was sent, and is found again in front of another one.
+// FuzzReadReply checks that a reply is a prefix of the input, and is read identically when another reply follows it.
 func FuzzReadReply(f *testing.F) {
 	for _, p := range []resp.Protocol{resp.RESP2, resp.RESP3} {
 		reply := resp.Array(resp.Map(resp.OK(), resp.Null()), resp.BulkString("*1\r\n"), resp.Set(resp.Double(1)), resp.Verbatim("a"), resp.NullArray()).Encode(p)

@@ -14,12 +14,11 @@ var errNoState = errors.New("LOADING Redoubt is loading a snapshot or shutting d
 // Size is what a slot holds in all databases.
 type Size struct{ Keys, Bytes int64 }
 
-// Measure returns the size of each slot that this node serves. It looks at all keys, and locks the store for a few of them at a time. Strings that are
-// on disk only count with their length.
+// Measure returns the size of each slot that this node serves. It scans all keys, and locks the store for a few of them at a time. Cold strings count with their length.
 func Measure(m *sm.Machine) ([]Size, error) {
 	sizes := make([]Size, slot.Count)
 	for w := (mvcc.Walk{}); !w.Done; {
-		err := read(m, func(s *keyspace.Space) {
+		err := withReadLock(m, func(s *keyspace.Space) {
 			s.Store.View().Step(&w, s.Databases, s.Slots().ServesKey, func(it *mvcc.Item) bool {
 				size := &sizes[slot.Of(it.Key)]
 				size.Keys++
@@ -36,8 +35,8 @@ func Measure(m *sm.Machine) ([]Size, error) {
 	return sizes, nil
 }
 
-// read calls f with the store's read lock held.
-func read(m *sm.Machine, f func(*keyspace.Space)) error {
+// withReadLock calls f with the store's read lock held.
+func withReadLock(m *sm.Machine, f func(*keyspace.Space)) error {
 	defer m.RUnlock()
 	if !m.RLock() {
 		return errNoState

@@ -14,7 +14,7 @@ import (
 // AlarmCommand is the internal command that raises an alarm of a node, " ALARM name node 1", or disarms it, with 0.
 const AlarmCommand = " ALARM"
 
-// The m row of alarms is alarmsFormat, their number, and of each the node and the name behind its length: varints.
+// The meta row of alarms is alarmsFormat, the number of alarms, and for each the node and the length-prefixed name. Numbers are varints.
 const (
 	alarmsName   = "alarms"
 	alarmsFormat = 1
@@ -24,7 +24,7 @@ const (
 	alarmSizeMin = 2
 )
 
-// Alarm is a fault of one node that all members act on, until it is disarmed.
+// Alarm is a problem of one node that all members act on until it is disarmed.
 type Alarm struct {
 	Name string
 	Node uint64
@@ -42,15 +42,15 @@ func (m *Machine) Alarms() []Alarm {
 	return nil
 }
 
-// useAlarms makes list the Machine's, and calls Options.Alarms.
-func (m *Machine) useAlarms(list []Alarm) {
+// setAlarms replaces the Machine's alarms, and calls Options.OnAlarms.
+func (m *Machine) setAlarms(list []Alarm) {
 	m.alarms.Store(&list)
-	if m.o.Alarms != nil {
-		m.o.Alarms(list)
+	if m.o.OnAlarms != nil {
+		m.o.OnAlarms(list)
 	}
 }
 
-// alarm is AlarmCommand. It answers 1 if it has changed something, else 0.
+// alarm executes AlarmCommand. The reply is 1 if it has changed something, and otherwise 0.
 func (x *execution) alarm() resp.Value {
 	args := x.args[1:]
 	if len(args) != 3 {
@@ -74,7 +74,7 @@ func (x *execution) alarm() resp.Value {
 		list = slices.Insert(list, at, a)
 	}
 	x.m.batch.SetMeta(alarmsName, appendAlarms(nil, list))
-	x.m.useAlarms(list)
+	x.m.setAlarms(list)
 	return resp.Int(1)
 }
 
@@ -101,7 +101,7 @@ func decodeAlarms(row []byte) ([]Alarm, error) {
 		node := d.uvarint()
 		list = append(list, Alarm{string(d.bytes()), node})
 	}
-	if d.bad || d.left() > 0 {
+	if d.bad || d.remaining() > 0 {
 		return nil, fmt.Errorf("sm: damaged row of alarms: % x", row)
 	}
 	return list, nil

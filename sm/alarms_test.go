@@ -11,8 +11,8 @@ import (
 
 func TestAlarms(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
-	var told []Alarm
-	r.m.o.Alarms = func(list []Alarm) { told = list }
+	var notified []Alarm
+	r.m.o.OnAlarms = func(list []Alarm) { notified = list }
 	for _, step := range []struct{ request, reply, want string }{
 		{" ALARM NOSPACE 7 1", ":1", "NOSPACE 7"},
 		{" ALARM NOSPACE 7 1", ":0", "NOSPACE 7"},
@@ -35,8 +35,8 @@ func TestAlarms(t *testing.T) {
 		}
 	}
 	want := r.m.Alarms()
-	if !slices.Equal(told, want) {
-		t.Errorf("told of %v, want %v", told, want)
+	if !slices.Equal(notified, want) {
+		t.Errorf("told of %v, want %v", notified, want)
 	}
 	if err := r.m.Close(); err != nil {
 		t.Fatal(err)

@@ -7,11 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Apply executes committed entries, each given by its index and its data, in order. It commits them to Pebble together with the applied index, and keeps
-// no data. An error, which names the entry, means that this replica cannot do what the others do: it must stop, and every later Apply returns the same
-// error.
+// Apply executes committed entries, each given by its index and its data, in order. It commits them to Pebble together with the applied index, and does not retain the data. An error names the entry, and means that this replica cannot do what the others do: it must stop, and every later Apply returns the same error.
 func (m *Machine) Apply(entries iter.Seq2[uint64, []byte]) error {
-	if m.home.Load() == nil {
+	if m.opened.Load() == nil {
 		return errClosed
 	}
 	if m.failed == nil {
@@ -27,9 +25,9 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 			return fmt.Errorf("sm: entry %d comes after entry %d", index, m.index)
 		}
 		if m.batch == nil {
-			m.batch = m.home.Load().store.Begin()
+			m.batch = m.opened.Load().store.Begin()
 		}
-		if err := m.guarded(index, data); err != nil {
+		if err := m.applyGuarded(index, data); err != nil {
 			return err
 		}
 		m.index = index
@@ -48,36 +46,36 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 	return m.commit()
 }
 
-// commit writes to Pebble what was executed, and then calls Applied, so that clients get their replies.
+// commit writes the executed entries to Pebble, and then calls Options.OnApplied, so that clients get their replies.
 func (m *Machine) commit() error {
 	b := m.batch
-	m.tellPlace()
+	m.saveSource()
 	m.saveSlots(b)
 	m.batch = nil
-	m.home.Load().space.SaveOrigins(b)
+	m.opened.Load().space.SaveOrigins(b)
 	m.x.row = m.state.append(m.x.row[:0])
 	b.SetMeta(stateName, m.x.row)
 	if err := b.Commit(m.index); err != nil {
 		return err
 	}
-	m.tellSlots()
-	if list, lost := m.home.Load().space.TakeNews(); len(list) > 0 && m.o.Said != nil {
-		m.o.Said(list, lost)
+	m.publishSlots()
+	if list, lost := m.opened.Load().space.TakeMessages(); len(list) > 0 && m.o.OnMessages != nil {
+		m.o.OnMessages(list, lost)
 	}
-	if m.o.Applied != nil {
-		for _, d := range m.done {
-			m.o.Applied(d.node, d.incarnation, d.number)
+	if m.o.OnApplied != nil {
+		for _, d := range m.uncommitted {
+			m.o.OnApplied(d.node, d.incarnation, d.number)
 		}
 	}
-	if m.o.AllApplied != nil {
-		m.o.AllApplied()
+	if m.o.OnAllApplied != nil {
+		m.o.OnAllApplied()
 	}
-	m.done = m.done[:0]
+	m.uncommitted = m.uncommitted[:0]
 	return nil
 }
 
-// guarded executes an entry. Its errors and panics stop the node, and name the entry, since the operator may have to skip it.
-func (m *Machine) guarded(index uint64, data []byte) (err error) {
+// applyGuarded executes an entry. Errors and panics stop the node, and name the entry, since the operator may have to skip it.
+func (m *Machine) applyGuarded(index uint64, data []byte) (err error) {
 	defer func() {
 		reason := recover()
 		if disk, ok := reason.(*keyspace.DiskError); ok {
@@ -87,13 +85,13 @@ func (m *Machine) guarded(index uint64, data []byte) (err error) {
 			panic(fmt.Sprintf("sm: entry %d: %v; it has %s", index, reason, m.Describe(data)))
 		}
 	}()
-	if err := m.entry(data); err != nil {
+	if err := m.applyEntry(data); err != nil {
 		return fmt.Errorf("entry %d: %w", index, err)
 	}
 	return nil
 }
 
-func (m *Machine) entry(data []byte) error {
+func (m *Machine) applyEntry(data []byte) error {
 	d := &m.x.d
 	*d = decoder{b: data}
 	kind, err := d.preamble(m.KnownSemantics())
@@ -107,12 +105,12 @@ func (m *Machine) entry(data []byte) error {
 	if err != nil {
 		return err
 	}
-	switch m.state.receipts[h.Node].judge(h.Incarnation, h.Number) {
-	case duplicate:
+	switch m.state.receipts[h.Node].check(h.Incarnation, h.Number) {
+	case batchDuplicate:
 		m.counts.duplicates.Add(1)
-		m.done = append(m.done, batchID{h.Node, h.Incarnation, h.Number})
+		m.uncommitted = append(m.uncommitted, batchID{h.Node, h.Incarnation, h.Number})
 		return nil
-	case early, void:
+	case batchOutOfOrder, batchStale:
 		m.counts.refused.Add(1)
 		return nil
 	}
@@ -124,7 +122,7 @@ func (m *Machine) entry(data []byte) error {
 		return err
 	}
 	m.state.set(h.Node, Receipt{h.Incarnation, h.Number})
-	m.done = append(m.done, batchID{h.Node, h.Incarnation, h.Number})
+	m.uncommitted = append(m.uncommitted, batchID{h.Node, h.Incarnation, h.Number})
 	m.counts.batches.Add(1)
 	m.counts.requests.Add(uint64(h.Count))
 	return nil
@@ -132,19 +130,19 @@ func (m *Machine) entry(data []byte) error {
 
 func (m *Machine) incarnate(d *decoder) error {
 	node, nonce := d.uvarint(), d.uint64()
-	if d.bad || d.left() > 0 {
+	if d.bad || d.remaining() > 0 {
 		return errDamaged
 	}
 	r := Receipt{Incarnation: m.state.receipts[node].Incarnation + 1}
 	m.state.set(node, r)
-	if m.o.Incarnated != nil {
-		m.o.Incarnated(node, nonce, r.Incarnation)
+	if m.o.OnIncarnation != nil {
+		m.o.OnIncarnation(node, nonce, r.Incarnation)
 	}
 	return nil
 }
 
-// advance moves log time towards now, the estimate of a proposer, by stepMax at most and never backward. It needs the store's lock.
-func (m *Machine) advance(now, stepMax int64) {
+// advanceLogTime moves log time towards now, the estimate of a proposer, by stepMax at most and never backward. The caller holds the store's lock.
+func (m *Machine) advanceLogTime(now, stepMax int64) {
 	s := &m.state
 	s.logTime = max(s.logTime, min(now, s.logTime+stepMax))
 	m.logTime.Store(s.logTime)

@@ -10,8 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 )
 
-// BenchmarkBigKeys tells how long apply takes for what is done to keys of a million elements as a whole, and for the steps
-// in which compaction frees them.
+// BenchmarkBigKeys measures how long apply takes for operations on whole keys of a million elements, and for the steps in which compaction frees them.
 func BenchmarkBigKeys(b *testing.B) {
 	r, _ := longReader(b, 1_000_000)
 	index := r.m.index

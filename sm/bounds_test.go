@@ -58,7 +58,7 @@ func TestResultBound(t *testing.T) {
 	// The commands of a MULTI block share the allowance.
 	r.expect(r.multi(nil, "SADD a 1", "COPY s d", "SADD a 2", "SCARD a"), aborted(tooMuch))
 	r.expect(r.do("EXISTS a"), ":0|")
-	// What is large may still be changed, moved and deleted.
+	// Large keys may still be changed, moved and deleted.
 	for _, c := range [][2]string{{"LTRIM l 400 500", "+OK|"}, {"LLEN l", ":101|"}, {"RENAME s t", "+OK|"}, {"SETBIT long 1 1", ":0|"}, {"APPEND long y", ":100001|"}, {"DEL l h", ":2|"}, {"FLUSHALL", "+OK|"}} {
 		if got := r.do(c[0]); got != c[1] {
 			t.Errorf("%s = %s, want %s", c[0], got, c[1])
@@ -66,7 +66,7 @@ func TestResultBound(t *testing.T) {
 	}
 }
 
-// TestResultBoundOfMemory: without max-result-size the member with the least memory sets the bound, as long as it is one.
+// TestResultBoundOfMemory checks that without max-result-size the member with the least memory sets the bound, as long as it is a member.
 func TestResultBoundOfMemory(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	r.do("SETRANGE s 99999 x")

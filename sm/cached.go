@@ -8,19 +8,17 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// This file reports the reads of clients with a cache to Options.Cached. The order of a request's
-// reads and writes decides which invalidations it causes, wherever the request runs:
+// This file reports the reads of clients with a cache to Options.OnCachedRead. The order of a request's reads and writes decides which invalidations it causes, wherever the request runs:
 //
 //	GET k, INCR k           k is invalidated
 //	INCR k, GET k           k is not invalidated, and is tracked from then on
 //	GET k, INCR k, GET k    k is invalidated, and is tracked from then on
 //
-// A trial may be rolled back, and a fork has no effect until its result is applied. So their reads
-// are collected, and reported when the request takes effect.
+// A bounded attempt may be rolled back, and a background request has no effect until its result is applied. So their reads are collected, and reported when the request takes effect.
 
 // cachedRead is a read whose reply the client may cache.
 type cachedRead struct {
-	progress int // of the request at the time of the read: see keyspace.Tx.Progress
+	progress int // the request's progress at the time of the read: see keyspace.Tx.Progress
 	keys     [][]byte
 }
 
@@ -37,11 +35,11 @@ func commandKeys(spec *command.Spec, args [][]byte) (keys [][]byte) {
 
 // noteCachedRead handles a read of the keys in x.args that took place at the given progress of tx.
 func (x *execution) noteCachedRead(tx *keyspace.Tx, op *LocalOp, spec *command.Spec, progress int) {
-	progress = min(progress, tx.Progress()) // the changes of a script that was stopped are gone
+	progress = min(progress, tx.Progress()) // the changes of an aborted script were rolled back
 	if keys := commandKeys(spec, x.args); x.deferCachedReads {
 		x.cachedReads = append(x.cachedReads, cachedRead{progress, keys})
 	} else {
-		x.m.o.Cached(op, tx.Changes()[:progress], keys)
+		x.m.o.OnCachedRead(op, tx.Changes()[:progress], keys)
 	}
 }
 
@@ -57,26 +55,26 @@ func (x *execution) noteCachedReadsOfWrite(tx *keyspace.Tx, op *LocalOp, spec *c
 	}
 }
 
-// endTrialReads reports the reads of a trial, unless the trial is about to be rolled back.
-func (x *execution) endTrialReads(tx *keyspace.Tx, op *LocalOp) {
+// reportAttemptReads reports the reads of a bounded attempt, unless the attempt is about to be rolled back.
+func (x *execution) reportAttemptReads(tx *keyspace.Tx, op *LocalOp) {
 	reads, changes := x.cachedReads, tx.Changes()
 	x.deferCachedReads, x.cachedReads = false, nil
-	if len(reads) == 0 || x.undone {
+	if len(reads) == 0 || x.rolledBack {
 		return
 	}
 	for _, r := range reads {
-		x.m.o.Cached(op, changes[:min(r.progress, len(changes))], r.keys)
+		x.m.o.OnCachedRead(op, changes[:min(r.progress, len(changes))], r.keys)
 	}
 }
 
-// forkReads has the keys that a fork has read for a client with a cache. A key may be in both lists.
-type forkReads struct {
+// scratchReads has the keys that a background request has read for a client with a cache. A key may be in both lists.
+type scratchReads struct {
 	beforeWrite [][]byte // the request changed the key after the read
 	final       [][]byte // the read saw the key as the request leaves it
 }
 
-// splitForkReads sorts the reads of a fork that has run.
-func splitForkReads(f *keyspace.Fork, reads []cachedRead) (split forkReads) {
+// splitScratchReads classifies the reads of a background request that has run.
+func splitScratchReads(f *keyspace.ScratchSpace, reads []cachedRead) (split scratchReads) {
 	for _, r := range reads {
 		for _, key := range r.keys {
 			if f.LastChange(key) > r.progress {
@@ -89,19 +87,17 @@ func splitForkReads(f *keyspace.Fork, reads []cachedRead) (split forkReads) {
 	return split
 }
 
-// reportEarlyReads reports the reads of a fork that came before its writes. No change of its result
-// has been announced yet.
-func (m *Machine) reportEarlyReads(op *LocalOp, reads *forkReads) {
+// reportEarlyReads reports the reads of a background request that came before its writes. No change of its result has been announced yet.
+func (m *Machine) reportEarlyReads(op *LocalOp, reads *scratchReads) {
 	if len(reads.beforeWrite) > 0 {
-		m.o.Cached(op, nil, reads.beforeWrite)
+		m.o.OnCachedRead(op, nil, reads.beforeWrite)
 	}
 }
 
-// reportFinalReads reports the other reads of a fork. changes are those of its result that have not
-// been announced yet.
-func (m *Machine) reportFinalReads(op *LocalOp, reads *forkReads, changes []mvcc.Change) {
+// reportFinalReads reports the other reads of a background request. changes are those of its result that have not been announced yet.
+func (m *Machine) reportFinalReads(op *LocalOp, reads *scratchReads, changes []mvcc.Change) {
 	if len(reads.final) > 0 {
-		ofDraft := func(c mvcc.Change) bool { return c.Keyspace == mvcc.DraftSpace }
-		m.o.Cached(op, slices.DeleteFunc(slices.Clone(changes), ofDraft), reads.final) // the list that OnCommit will get
+		isStaged := func(c mvcc.Change) bool { return c.Keyspace == mvcc.StagingSpace }
+		m.o.OnCachedRead(op, slices.DeleteFunc(slices.Clone(changes), isStaged), reads.final) // the list that OnCommit will get
 	}
 }

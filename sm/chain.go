@@ -7,19 +7,15 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// A client may send further commands without waiting for the reply to a trial. If the trial is
-// undone, they must not overtake it. So they form a chain with it, within one entry:
+// A client may send further commands without waiting for the reply to a bounded attempt. If the attempt is rolled back, they must not overtake it. So they form a chain with it, within one entry:
 //
-//	first  trial EVALSHA ...     too large: undone
-//	next   SET a 1               skipped
-//	next   trial EVALSHA ...     skipped
+//	first  attempt EVALSHA ...     too large: rolled back
+//	next   SET a 1                 skipped
+//	next   attempt EVALSHA ...     skipped
 //
-// The node runs the first request in the background, and then proposes the skipped ones again.
-// Requests of other clients may lie between those of a chain, but no other chain does.
+// The node runs the first request in the background, and then proposes the skipped ones again. Requests of other clients may lie between those of a chain, but no other chain does.
 
-// AppendChain makes the command, MULTI block or trial that is appended next the first request of a
-// chain, or adds it to the present one. The ops after the first one need LocalOp.Chained, riders
-// too. The state has to be at keyspace.SemanticsOfRelease4.
+// AppendChain makes the command, MULTI block or bounded attempt that is appended next the first request of a chain, or adds it to the current chain. The ops after the first one, including inline reads, must set LocalOp.Chained. The state has to be at keyspace.SemanticsOfRelease4.
 func AppendChain(dst []byte, first bool) []byte {
 	if first {
 		return append(dst, requestChainFirst)
@@ -32,27 +28,27 @@ func (x *execution) chained(tx *keyspace.Tx, op *LocalOp, first bool) error {
 	if !tx.Since(keyspace.SemanticsOfRelease4) {
 		return fmt.Errorf("%w: a chain before its semantics version", errDamaged)
 	}
-	if first || !x.skipping {
-		x.undone = false
+	if first || !x.skippingChain {
+		x.rolledBack = false
 		err := x.dispatch(tx, op, x.d.byte())
-		x.skipping = x.undone
+		x.skippingChain = x.rolledBack
 		return err
 	}
-	from := x.d.at
+	from := x.d.offset
 	if x.skipRequest(); x.d.bad {
 		return errDamaged
 	}
 	if op != nil {
-		op.Large = &Large{Undone: true, Skipped: true, Request: bytes.Clone(x.d.b[from:x.d.at])}
+		op.Large = &Large{RolledBack: true, Skipped: true, Request: bytes.Clone(x.d.b[from:x.d.offset])}
 	}
 	return nil
 }
 
-// skipRequest passes over a command, a MULTI block, or the trial of one.
+// skipRequest skips a command, a MULTI block, or a bounded attempt of either.
 func (x *execution) skipRequest() {
 	d := &x.d
 	kind := d.byte()
-	if kind == requestTrial {
+	if kind == requestAttempt {
 		d.number()
 		d.number()
 		kind = d.byte()

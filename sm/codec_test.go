@@ -13,9 +13,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// The bytes of entries are for ever.
+// The encoding of entries must never change.
 func TestEntryBytes(t *testing.T) {
-	guards := []Guard{{DB: 1, Key: []byte("k"), Rev: mvcc.Revision{Main: 300, Sub: 2}, View: 301}, {Key: []byte("x"), Exact: true}}
+	guards := []Guard{{DB: 1, Key: []byte("k"), Rev: mvcc.Revision{Main: 300, Sub: 2}, ViewRevision: 301}, {Key: []byte("x"), Exact: true}}
 	body := AppendCommand(nil, 300, [][]byte{[]byte("SET"), {}, []byte("v")})
 	body = AppendMulti(body, guards, []Op{{DB: 2, Args: [][]byte{[]byte("GET")}}, {Raw: []byte("+OK")}})
 	entry := SealBatch([]byte("<"), Header{Node: 7, Incarnation: 200, Number: 3, Now: -1, Seed: 0x0102, Count: 2}, body)
@@ -46,12 +46,12 @@ func TestDecodeWhatWasEncoded(t *testing.T) {
 		t.Errorf("kind %d", kind)
 	}
 	db, got := d.command(nil)
-	if d.bad || d.left() != 0 || db != databaseMax || !reflect.DeepEqual(got, args) {
-		t.Errorf("database %d, arguments %q, %d left", db, got, d.left())
+	if d.bad || d.remaining() != 0 || db != databaseMax || !reflect.DeepEqual(got, args) {
+		t.Errorf("database %d, arguments %q, %d left", db, got, d.remaining())
 	}
-	g := Guard{DB: 5, Key: []byte("k"), Rev: mvcc.Revision{Main: 1 << 50, Sub: 1<<32 - 1}, View: 1 << 51, Exact: true}
+	g := Guard{DB: 5, Key: []byte("k"), Rev: mvcc.Revision{Main: 1 << 50, Sub: 1<<32 - 1}, ViewRevision: 1 << 51, Exact: true}
 	d = decoder{b: appendGuard(nil, &g)}
-	if got := d.guard(); d.bad || d.left() != 0 || !reflect.DeepEqual(got, g) {
+	if got := d.guard(); d.bad || d.remaining() != 0 || !reflect.DeepEqual(got, g) {
 		t.Errorf("guard %+v, want %+v", got, g)
 	}
 }
@@ -105,7 +105,7 @@ func TestLocalKeepsWhatItCopied(t *testing.T) {
 	}
 }
 
-// FuzzEntry applies anything at all: an error or not, but no panic and no allocation out of proportion.
+// FuzzEntry applies arbitrary bytes. That may fail, but must not panic or allocate out of proportion.
 func FuzzEntry(f *testing.F) {
 	h := Header{Node: testNode, Incarnation: 1, Number: 1, Now: 5000, Count: 2}
 	body := AppendCommand(nil, 0, words("INCR n"))
@@ -122,7 +122,7 @@ func FuzzEntry(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		m := r.m
 		m.state.set(testNode, Receipt{Incarnation: 1})
-		m.failed, m.done = nil, nil // an open batch stays open
+		m.failed, m.uncommitted = nil, nil // an open batch stays open
 		if err := r.try(data); err != nil && !strings.Contains(err.Error(), fmt.Sprint("entry ", r.index)) {
 			t.Errorf("entry %d: the error is %v", r.index, err)
 		}
@@ -147,7 +147,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		again := decoder{b: appendCommand(nil, db, args)}
 		db2, args2 := again.command(nil)
-		if again.bad || again.left() != 0 || db != db2 || !reflect.DeepEqual(args, args2) {
+		if again.bad || again.remaining() != 0 || db != db2 || !reflect.DeepEqual(args, args2) {
 			t.Errorf("%x read as %d %q, then as %d %q", data, db, args, db2, args2)
 		}
 	})

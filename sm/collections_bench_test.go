@@ -16,18 +16,18 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Benchmarks of commands on collections, as redis-benchmark sends them: what a request costs between the log and its
-// reply, Pebble's memtable included. cpu-ns/op is the processor time of the thread that applies, which other work on the
-// machine lengthens less than it does the time on the clock, mid-ns/op the same of the median batch, without the batches
-// that met fresh memory or the collector, and low-ns/op that of the quickest tenth, which is what two builds on a busy machine can be
-// compared by. SET stands beside the others to be compared with.
+// Benchmarks of commands on collections, as redis-benchmark sends them. They measure the cost of a request between the log and its reply, including Pebble's memtable. SET is included for comparison.
+//
+//   - cpu-ns/op is the CPU time of the thread that applies. Other load on the machine affects it less than wall time.
+//   - mid-ns/op is the same for the median batch, which excludes batches that hit fresh memory or the garbage collector.
+//   - low-ns/op is the same for the fastest tenth. Use it to compare two builds on a busy machine.
 
 const (
-	benchBatch = 500 // requests in an entry of what is there before
+	benchBatch = 500 // requests per entry during setup
 	benchKeys  = 100_000
 )
 
-// benchBatches are the requests in an entry of what is measured: those of 50 clients, and of 50 with 16 in flight.
+// benchBatches are the requests per measured entry: those of 50 clients, and of 50 with 16 in flight.
 var benchBatches = []int{50, 800}
 
 // bench is a Machine on a disk, to which batches are applied.
@@ -38,7 +38,7 @@ type bench struct {
 	index, number uint64
 	body, sealed  []byte
 	count         int
-	made          uint64 // names that were new
+	made          uint64 // number of new names generated
 	digits        [12]byte
 }
 
@@ -83,8 +83,8 @@ func (w *bench) flush() {
 	w.local.Reset()
 }
 
-// twelve is a number in twelve digits, as redis-benchmark has it behind key: and element:.
-func (w *bench) twelve(prefix string, n uint64) []byte {
+// paddedName returns a prefix and a twelve-digit number, as redis-benchmark has after key: and element:.
+func (w *bench) paddedName(prefix string, n uint64) []byte {
 	for i := len(w.digits) - 1; i >= 0; i-- {
 		w.digits[i] = '0' + byte(n%10)
 		n /= 10
@@ -110,19 +110,19 @@ func threadCPU() int64 {
 	return t.Nano()
 }
 
-// commands is what is measured. Random numbers are those of redis-benchmark's -r.
+// benchCommands are the measured commands. Random numbers are those of redis-benchmark's -r.
 var benchCommands = []struct {
 	name  string
 	setup func(w *bench)
 	words func(w *bench, n uint64) [][]byte
 }{
 	{"SET", nil, func(w *bench, n uint64) [][]byte {
-		return [][]byte{[]byte("SET"), w.twelve("key:", n), benchValue}
+		return [][]byte{[]byte("SET"), w.paddedName("key:", n), benchValue}
 	}},
 	{"MSET", nil, func(w *bench, n uint64) [][]byte {
 		args := [][]byte{[]byte("MSET")}
 		for i := range uint64(10) {
-			args = append(args, w.twelve("key:", (n*31+i*7919)%benchKeys), benchValue)
+			args = append(args, w.paddedName("key:", (n*31+i*7919)%benchKeys), benchValue)
 		}
 		return args
 	}},
@@ -131,29 +131,29 @@ var benchCommands = []struct {
 	{"LPOP", fillList, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("LPOP"), []byte("mylist")} }},
 	{"RPOP", fillList, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("RPOP"), []byte("mylist")} }},
 	{"SADD", nil, func(w *bench, n uint64) [][]byte {
-		return [][]byte{[]byte("SADD"), []byte("myset"), w.twelve("element:", n)}
+		return [][]byte{[]byte("SADD"), []byte("myset"), w.paddedName("element:", n)}
 	}},
 	{"SADD, new", nil, func(w *bench, n uint64) [][]byte {
 		w.made++
-		return [][]byte{[]byte("SADD"), []byte("myset"), w.twelve("element:", w.made*7919%1_000_000_007)}
+		return [][]byte{[]byte("SADD"), []byte("myset"), w.paddedName("element:", w.made*7919%1_000_000_007)}
 	}},
 	{"HSET", nil, func(w *bench, n uint64) [][]byte {
-		return [][]byte{[]byte("HSET"), []byte("myhash"), w.twelve("element:", n), benchValue}
+		return [][]byte{[]byte("HSET"), []byte("myhash"), w.paddedName("element:", n), benchValue}
 	}},
 	{"HSET, many", fillHashes, func(w *bench, n uint64) [][]byte {
-		return [][]byte{[]byte("HSET"), w.twelve("key:", n), []byte("field3"), benchValue}
+		return [][]byte{[]byte("HSET"), w.paddedName("key:", n), []byte("field3"), benchValue}
 	}},
 	{"SPOP", func(w *bench) {
 		w.fill(w.b.N+1, func(i int) [][]byte {
-			return [][]byte{[]byte("SADD"), []byte("myset"), w.twelve("element:", uint64(i))}
+			return [][]byte{[]byte("SADD"), []byte("myset"), w.paddedName("element:", uint64(i))}
 		})
 	}, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("SPOP"), []byte("myset")} }},
 	{"ZADD", nil, func(w *bench, n uint64) [][]byte {
-		return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendUint(nil, uint64(w.number)*7919%benchKeys+uint64(w.count), 10), w.twelve("element:", n)}
+		return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendUint(nil, uint64(w.number)*7919%benchKeys+uint64(w.count), 10), w.paddedName("element:", n)}
 	}},
 	{"ZPOPMIN", func(w *bench) {
 		w.fill(w.b.N+1, func(i int) [][]byte {
-			return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendInt(nil, int64(i*7919%benchKeys), 10), w.twelve("element:", uint64(i))}
+			return [][]byte{[]byte("ZADD"), []byte("myzset"), strconv.AppendInt(nil, int64(i*7919%benchKeys), 10), w.paddedName("element:", uint64(i))}
 		})
 	}, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("ZPOPMIN"), []byte("myzset")} }},
 	{"queue of one", nil, func(w *bench, n uint64) [][]byte {
@@ -172,7 +172,7 @@ func fillList(w *bench) {
 
 func fillHashes(w *bench) {
 	w.fill(benchKeys, func(i int) [][]byte {
-		args := [][]byte{[]byte("HSET"), w.twelve("key:", uint64(i))}
+		args := [][]byte{[]byte("HSET"), w.paddedName("key:", uint64(i))}
 		for f := range 10 {
 			args = append(args, fmt.Appendf(nil, "field%d", f), []byte("0123456789abcdef"))
 		}
@@ -196,7 +196,7 @@ func BenchmarkWrites(b *testing.B) {
 	}
 }
 
-// measure applies b.N of the commands that words makes, so many in an entry.
+// measure applies b.N of the commands that words makes, batch of them per entry.
 func (w *bench) measure(batch int, words func(w *bench, n uint64) [][]byte) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -223,7 +223,7 @@ func (w *bench) measure(batch int, words func(w *bench, n uint64) [][]byte) {
 	b.ReportMetric(float64(spent[len(spent)/10])/float64(min(batch, b.N)), "low-ns/op")
 }
 
-// benchReads is what is measured of large replies.
+// benchReads are the measured reads with large replies.
 var benchReads = []struct {
 	name  string
 	fill  int
@@ -234,12 +234,12 @@ var benchReads = []struct {
 	{"LRANGE_100", 1000, pushWords, []string{"LRANGE", "mylist", "0", "99"}},
 	{"LRANGE_600", 1000, pushWords, []string{"LRANGE", "mylist", "0", "599"}},
 	{"HGETALL 1000", 1000, func(w *bench, i int) [][]byte {
-		return [][]byte{[]byte("HSET"), []byte("h"), w.twelve("field:", uint64(i)), []byte("0123456789abcdef")}
+		return [][]byte{[]byte("HSET"), []byte("h"), w.paddedName("field:", uint64(i)), []byte("0123456789abcdef")}
 	}, []string{"HGETALL", "h"}},
 	{"ZRANGE 10000", 10000, zaddWords, []string{"ZRANGE", "z", "0", "-1"}},
 	{"ZRANGE 10000 WITHSCORES", 10000, zaddWords, []string{"ZRANGE", "z", "0", "-1", "WITHSCORES"}},
 	{"SMEMBERS 10000", 10000, func(w *bench, i int) [][]byte {
-		return [][]byte{[]byte("SADD"), []byte("s"), w.twelve("element:", uint64(i))}
+		return [][]byte{[]byte("SADD"), []byte("s"), w.paddedName("element:", uint64(i))}
 	}, []string{"SMEMBERS", "s"}},
 	{"ZRANK 1000000", 1_000_000, zaddWords, []string{"ZRANK", "z", "element:000000123456"}},
 }
@@ -249,7 +249,7 @@ func pushWords(w *bench, i int) [][]byte {
 }
 
 func zaddWords(w *bench, i int) [][]byte {
-	return [][]byte{[]byte("ZADD"), []byte("z"), strconv.AppendInt(nil, int64(i*7919%1_000_003), 10), w.twelve("element:", uint64(i))}
+	return [][]byte{[]byte("ZADD"), []byte("z"), strconv.AppendInt(nil, int64(i*7919%1_000_003), 10), w.paddedName("element:", uint64(i))}
 }
 
 func BenchmarkReads(b *testing.B) {

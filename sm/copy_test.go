@@ -15,7 +15,7 @@ import (
 type replicaGroup struct {
 	*shardRig
 	source   *shardRig
-	at       mvcc.Place
+	at       mvcc.CopyCursor
 	requests uint64
 	bytes    int // of all pieces so far
 }
@@ -23,28 +23,28 @@ type replicaGroup struct {
 func startCopy(target, source *shardRig) *replicaGroup {
 	target.say(FollowCommand, "BEGIN", "source:1")
 	target.say(FollowCommand, "COPY", "1")
-	return &replicaGroup{shardRig: target, source: source, at: mvcc.Place{Revision: source.m.Space().Store.Revision()}}
+	return &replicaGroup{shardRig: target, source: source, at: mvcc.CopyCursor{Revision: source.m.Space().Store.Revision()}}
 }
 
 // takePage copies the next page.
-func (r *replicaGroup) takePage() mvcc.Page {
+func (r *replicaGroup) takePage() mvcc.CopyPage {
 	r.t.Helper()
-	p, err := r.source.m.Space().Store.Copy(r.at, mvcc.Choice{Databases: 16})
+	p, err := r.source.m.Space().Store.Copy(r.at, mvcc.KeyFilter{Databases: 16})
 	var ops []Op
 	for _, piece := range p.Pieces {
 		ops, r.bytes = append(ops, Op{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}}), r.bytes+len(piece)
 	}
-	if got := r.runEncoded(r.source.now, AppendFollowed(nil, 1, r.requests, r.requests+1, 0, ops)); err != nil || got != "+OK" {
+	if got := r.runEncoded(r.source.now, AppendFromSource(nil, 1, r.requests, r.requests+1, 0, ops)); err != nil || got != "+OK" {
 		r.t.Fatalf("page %d: %v, %s", r.requests, err, got)
 	}
 	r.at, r.requests = p.Next, r.requests+1
 	return p
 }
 
-// promote finishes the copy and stops following.
+// promote finishes the copy and stops replication.
 func (r *replicaGroup) promote() {
 	r.t.Helper()
-	for !r.takePage().Newest {
+	for !r.takePage().CaughtUp {
 	}
 	r.say(FollowCommand, "COPIED", "1", fmt.Sprint(r.requests), "history", "1", "0")
 	r.say(FollowCommand, "END")

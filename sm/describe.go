@@ -12,11 +12,11 @@ import (
 // describedMax is how many different pairs of a command and a client Describe names.
 const describedMax = 32
 
-// Describe tells an operator which commands an entry has, and whose they are. Of the arguments it shows only a key, since others may be secret:
+// Describe tells an operator which commands an entry has, and which clients sent them. Of the arguments it shows only a key, since the others may be secret:
 //
 //	SET "a" and 2 more from client "web"; EVAL from client "report"; through node "10.0.0.1:6379"
 func (m *Machine) Describe(entry []byte) string {
-	s := summary{table: m.o.Table, d: decoder{b: entry}}
+	s := entrySummary{table: m.o.Table, d: decoder{b: entry}}
 	h, ok := m.batchHeader(&s.d)
 	if !ok {
 		return "no commands that this version can read"
@@ -43,9 +43,8 @@ func (m *Machine) Describe(entry []byte) string {
 	return b.String() + fmt.Sprintf("through node %q", cmp.Or(m.nameOf(h.Node), fmt.Sprintf("%016x", h.Node)))
 }
 
-// Emptied returns an entry to apply in place of one that is left out, or nil if that is no batch. It has the batch's number and none of its
-// requests. Without the number, all later batches of the same node would be refused.
-func (m *Machine) Emptied(entry []byte) []byte {
+// EmptyEntry returns an entry to apply instead of one that is skipped, or nil if that is not a batch. It has the batch's number and none of its requests. Without the number, all later batches of the same node would be refused.
+func (m *Machine) EmptyEntry(entry []byte) []byte {
 	h, ok := m.batchHeader(&decoder{b: entry})
 	if !ok {
 		return nil
@@ -62,22 +61,22 @@ func (m *Machine) batchHeader(d *decoder) (Header, bool) {
 	return h, err == nil
 }
 
-// summary gathers the commands of an entry.
-type summary struct {
+// entrySummary gathers the commands of an entry.
+type entrySummary struct {
 	table    *command.Table
 	d        decoder
 	client   string
-	commands []described
-	others   int // that found no room in commands
+	commands []commandSummary
+	others   int // the number of commands that did not fit into commands
 }
 
-type described struct {
+type commandSummary struct {
 	name, client string
-	key          []byte // of the first such command
+	key          []byte // the key of the first such command
 	more         int
 }
 
-func (s *summary) request() {
+func (s *entrySummary) request() {
 	kind, client := s.d.kind()
 	if client != nil {
 		s.client = string(client)
@@ -85,7 +84,7 @@ func (s *summary) request() {
 	if kind == requestChainFirst || kind == requestChainNext || kind == requestRemoval {
 		kind = s.d.byte()
 	}
-	if kind == requestTrial {
+	if kind == requestAttempt {
 		s.d.number()
 		s.d.number()
 		kind = s.d.byte()
@@ -100,10 +99,10 @@ func (s *summary) request() {
 		}
 		s.add("MULTI", nil)
 		ops = s.d.count(opSizeMin)
-	case requestFollowed:
-		_, _, _, _, ops = s.d.followedHead()
-	case requestHold, requestPart, requestResult, requestGiveUp, requestLock, requestChunk, requestLongResult:
-		s.add("a step of a large request", s.d.skipStep(kind))
+	case requestFromSource:
+		_, _, _, _, ops = s.d.sourceRequestHead()
+	case requestLockKeys, requestPart, requestResult, requestAbortJob, requestLockDatabase, requestChunk, requestLongResult:
+		s.add("a step of a large request", s.d.skipJobRequest(kind))
 	default:
 		s.d.fail()
 	}
@@ -114,7 +113,7 @@ func (s *summary) request() {
 	}
 }
 
-func (s *summary) command() {
+func (s *entrySummary) command() {
 	_, args := s.d.command(nil)
 	if s.d.bad {
 		return
@@ -136,12 +135,12 @@ func (s *summary) command() {
 	s.add(strings.TrimSpace(spec.Name), key)
 }
 
-func (s *summary) add(name string, key []byte) {
-	switch i := slices.IndexFunc(s.commands, func(c described) bool { return c.name == name && c.client == s.client }); {
+func (s *entrySummary) add(name string, key []byte) {
+	switch i := slices.IndexFunc(s.commands, func(c commandSummary) bool { return c.name == name && c.client == s.client }); {
 	case i >= 0:
 		s.commands[i].more++
 	case len(s.commands) < describedMax:
-		s.commands = append(s.commands, described{name: name, client: s.client, key: key})
+		s.commands = append(s.commands, commandSummary{name: name, client: s.client, key: key})
 	default:
 		s.others++
 	}

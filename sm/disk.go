@@ -19,10 +19,9 @@ import (
 // The Machine's directory holds the file CURRENT, which names the store in use, and that store:
 //
 //	CURRENT      "store-3\n"
-//	store-3/     mvcc's
+//	store-3/     the files of mvcc
 //
-// A snapshot is received into the next store, beside the present one. Then CURRENT is replaced atomically. Open removes stores that CURRENT does not name,
-// since they are left from a snapshot that was not received whole, or from the state before it.
+// A snapshot is received into a new store next to the current one. Then CURRENT is replaced atomically. Open removes stores that CURRENT does not name, since they are left over from an incomplete snapshot, or from the state before a snapshot.
 const (
 	currentName  = "CURRENT"
 	currentTemp  = "CURRENT.new"
@@ -34,61 +33,60 @@ const (
 	recoverBuffer = 256 << 10
 )
 
-// ErrDamaged: the directory is not what this program left.
+// ErrDamaged means that the directory is not as this program left it.
 var ErrDamaged = errors.New("sm: the data directory is damaged; restore it from a copy, or let this node join again with an empty one")
 
 // ErrNewer is part of each error about a row, an entry or a snapshot that only a newer program can read.
 var ErrNewer = mvcc.ErrNewerFormat
 
-// home is a store and the data read from it when it was opened. It is closed when neither the Machine nor a snapshot uses it any more.
-type home struct {
-	number   int
-	store    *mvcc.Store
-	space    *keyspace.Space
-	members  []Member
-	alarms   []Alarm
-	followed Followed
-	version  uint64       // of the semantics
-	refs     atomic.Int32 // users
-	replaced bool         // by a snapshot: the last release removes the files
-	remove   func()       // removes them
+// openStore is a store and the data read from it when it was opened. It is closed when neither the Machine nor a snapshot uses it any more.
+type openStore struct {
+	number    int
+	store     *mvcc.Store
+	space     *keyspace.Space
+	members   []Member
+	alarms    []Alarm
+	source    ReplicationSource
+	semantics uint64
+	refs      atomic.Int32
+	replaced  bool   // a snapshot has replaced the store, so the last release removes its files
+	remove    func() // removes the files
 }
 
-// Open opens the Machine in dir, which it makes if necessary. It returns the index of the last entry that is durable there. Later entries have to be
-// applied again.
+// Open opens the Machine in dir, which it creates if necessary. It returns the index of the last entry that is durable there. Later entries have to be applied again.
 func (m *Machine) Open(dir string) (applied uint64, err error) {
-	if m.home.Load() != nil {
+	if m.opened.Load() != nil {
 		return 0, fmt.Errorf("sm: %s is open", m.dir)
 	}
 	m.dir = dir
 	if err := m.makeDir(dir); err != nil {
 		return 0, fmt.Errorf("make the data directory: %w", err)
 	}
-	number, err := m.current()
+	number, err := m.readCurrent()
 	if err != nil {
 		return 0, err
 	}
-	if err := m.sweep(number); err != nil {
+	if err := m.removeUnusedStores(number); err != nil {
 		return 0, err
 	}
 	fill := m.o.Fill
 	if number != 0 {
 		fill = nil
 	}
-	h, err := m.enter(max(number, storeFirst), fill)
+	h, err := m.loadStore(max(number, storeFirst), fill)
 	if err != nil {
 		return 0, err
 	}
 	if number == 0 {
-		if err := m.found(h); err != nil {
+		if err := m.initCurrent(h); err != nil {
 			return 0, errors.Join(err, h.store.Close())
 		}
 	}
-	m.use(h)
+	m.install(h)
 	return h.store.Applied(), nil
 }
 
-// makeDir makes dir and syncs its parent. Otherwise a loss of power could remove the directory with the files that were synced in it.
+// makeDir creates dir and syncs its parent. Otherwise a power loss could remove the directory with the files that were synced in it.
 func (m *Machine) makeDir(dir string) error {
 	fs := m.fs()
 	if _, err := fs.Stat(dir); err == nil {
@@ -106,16 +104,16 @@ func (m *Machine) makeDir(dir string) error {
 	return m.syncDir(parent)
 }
 
-// found makes a first store the current one. CURRENT is written last, so a directory without it has no state.
-func (m *Machine) found(h *home) error {
+// initCurrent makes the first store the current one. CURRENT is written last, so a directory without it has no state.
+func (m *Machine) initCurrent(h *openStore) error {
 	if applied := h.store.Applied(); applied != 0 {
 		return fmt.Errorf("%w: %s has %d entries and no %s names it", ErrDamaged, m.path(h.number), applied, currentName)
 	}
 	return m.setCurrent(h.number)
 }
 
-// current returns the number in CURRENT, or 0 if there is no such file.
-func (m *Machine) current() (int, error) {
+// readCurrent returns the number in CURRENT, or 0 if there is no such file.
+func (m *Machine) readCurrent() (int, error) {
 	f, err := m.fs().Open(m.fs().PathJoin(m.dir, currentName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -149,8 +147,8 @@ func storeNumber(name string) int {
 	return n
 }
 
-// sweep removes stores that CURRENT does not name. If there is no CURRENT, only the first store may exist.
-func (m *Machine) sweep(current int) error {
+// removeUnusedStores removes stores that CURRENT does not name. If there is no CURRENT, only the first store may exist.
+func (m *Machine) removeUnusedStores(current int) error {
 	names, err := m.fs().List(m.dir)
 	if err != nil {
 		return err
@@ -185,7 +183,7 @@ func (m *Machine) setCurrent(number int) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if err := m.syncDir(m.dir); err != nil { // so that the store is found under its name after a loss of power
+	if err := m.syncDir(m.dir); err != nil { // so that the store is found under its name after a power loss
 		return err
 	}
 	if err := fs.Rename(temp, fs.PathJoin(m.dir, currentName)); err != nil {
@@ -211,8 +209,8 @@ func (m *Machine) fs() vfs.FS {
 
 func (m *Machine) path(number int) string { return m.fs().PathJoin(m.dir, storeName(number)) }
 
-// enter opens a store, calls fill if that is not nil, and reads the Machine's rows.
-func (m *Machine) enter(number int, fill func(*mvcc.Store) error) (*home, error) {
+// loadStore opens a store, calls fill if that is not nil, and reads the Machine's meta rows.
+func (m *Machine) loadStore(number int, fill func(*mvcc.Store) error) (*openStore, error) {
 	o := m.o.Store
 	o.Dir, o.FS = m.path(number), m.fs()
 	store, err := mvcc.Open(o)
@@ -240,7 +238,7 @@ func (m *Machine) enter(number int, fill func(*mvcc.Store) error) (*home, error)
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	followed, err := decodeFollowed(store.Meta(followName))
+	source, err := decodeSource(store.Meta(sourceName))
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
@@ -249,47 +247,47 @@ func (m *Machine) enter(number int, fill func(*mvcc.Store) error) (*home, error)
 		return nil, errors.Join(err, store.Close())
 	}
 	m.state = s
-	h := &home{number: number, store: store, space: keyspace.Open(store), members: members, alarms: alarms, followed: followed, version: version}
-	h.space.PutInForce(keyspace.Semantics(version))
-	h.space.UseSlots(slots)
-	h.space.Uses = m.o.Uses
+	h := &openStore{number: number, store: store, space: keyspace.Open(store), members: members, alarms: alarms, source: source, semantics: version}
+	h.space.SetSemantics(keyspace.Semantics(version))
+	h.space.SetSlots(slots)
+	h.space.Access = m.o.Uses
 	h.refs.Store(1)
 	h.remove = func() {
-		_ = o.FS.RemoveAll(o.Dir) // the next Open sweeps the rest, and reports errors
+		_ = o.FS.RemoveAll(o.Dir) // the next Open removes what is left, and reports errors
 	}
 	return h, nil
 }
 
-// use makes h the Machine's state.
-func (m *Machine) use(h *home) {
+// install makes h the Machine's state.
+func (m *Machine) install(h *openStore) {
 	m.index = h.store.Applied()
 	m.logTime.Store(m.state.logTime)
-	m.semantics.Store(h.version)
-	m.batch, m.done, m.failed = nil, m.done[:0], nil
-	m.useFollowed(h.followed)
+	m.semantics.Store(h.semantics)
+	m.batch, m.uncommitted, m.failed = nil, m.uncommitted[:0], nil
+	m.setSource(h.source)
 	m.mu.Lock()
-	m.home.Store(h)
+	m.opened.Store(h)
 	m.mu.Unlock()
-	m.useMembers(h.members)
-	m.useAlarms(h.alarms)
-	m.tellUsers(h)
-	m.tellSlots()
+	m.setMembers(h.members)
+	m.setAlarms(h.alarms)
+	m.notifyUsers(h)
+	m.publishSlots()
 }
 
-// leave waits for readers, and leaves the Machine without a state.
-func (m *Machine) leave() *home {
-	m.leaving.Store(true)
-	defer m.leaving.Store(false)
+// detach waits for readers, and removes the state from the Machine. It returns that state.
+func (m *Machine) detach() *openStore {
+	m.closing.Store(true)
+	defer m.closing.Store(false)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	h := m.home.Swap(nil)
+	h := m.opened.Swap(nil)
 	if h != nil {
-		h.space.DropKept()
+		h.space.DropPinned()
 	}
 	return h
 }
 
-func (h *home) release() error {
+func (h *openStore) release() error {
 	if h.refs.Add(-1) > 0 {
 		return nil
 	}
@@ -302,28 +300,28 @@ func (h *home) release() error {
 
 // Sync returns when everything applied is durable.
 func (m *Machine) Sync() error {
-	h := m.home.Load()
+	h := m.opened.Load()
 	if h == nil {
 		return errClosed
 	}
 	return h.store.Flush()
 }
 
-// FlushAsync is Sync without waiting: it closes the channel when everything is durable. It may run beside Apply and Recover, but not beside Close.
+// FlushAsync is Sync without waiting: it closes the channel when everything is durable. It may run concurrently with Apply and Recover, but not with Close.
 func (m *Machine) FlushAsync() (flushed <-chan struct{}, err error) {
-	err = m.onStore(func(store *mvcc.Store) (err error) {
+	err = m.withStore(func(store *mvcc.Store) (err error) {
 		flushed, err = store.FlushAsync()
 		return err
 	})
 	return flushed, err
 }
 
-// Close flushes and closes the Machine. All Sources must be closed before.
+// Close flushes and closes the Machine. All SnapshotSources must be closed first.
 func (m *Machine) Close() error {
-	h := m.leave()
+	h := m.detach()
 	if h == nil {
 		return nil
 	}
-	m.batch, m.done = nil, m.done[:0]
+	m.batch, m.uncommitted = nil, m.uncommitted[:0]
 	return h.release()
 }

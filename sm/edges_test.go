@@ -11,23 +11,23 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// These tests hold single conditions whose wrong forms no other test notices.
+// These tests cover single conditions whose mutations no other test detects.
 
-// TestNoIncarnation: a batch of a node that was never given an incarnation is void.
+// TestNoIncarnation checks that a batch of a node without an incarnation is refused.
 func TestNoIncarnation(t *testing.T) {
-	if got := (Receipt{}).judge(0, 1); got != void {
-		t.Errorf("the first batch without an incarnation is judged %d, want %d", got, void)
+	if got := (Receipt{}).check(0, 1); got != batchStale {
+		t.Errorf("the first batch without an incarnation is judged %d, want %d", got, batchStale)
 	}
 }
 
-// TestAlarmsAreBounded: one alarm more than there may be is refused.
+// TestAlarmsAreBounded checks that an alarm beyond the limit is refused.
 func TestAlarmsAreBounded(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	list := make([]Alarm, alarmsMax-1)
 	for i := range list {
 		list[i] = Alarm{"A", uint64(i + 1)}
 	}
-	r.m.useAlarms(list)
+	r.m.setAlarms(list)
 	r.expect(r.do(" ALARM B 1 1"), ":1|")
 	r.expect(r.do(" ALARM B 2 1"), "-ERR the alarm cannot be kept|")
 	r.expect(r.do(" ALARM B 1 0"), ":1|")
@@ -40,13 +40,13 @@ func TestClockBeyondTheLastYear(t *testing.T) {
 	r.expect(r.do("COUNTED"), ":253402300799999|")
 }
 
-// TestNewClusterForgetsTheOld: members and alarms of the cluster that a state comes from are none of the new one's.
-func TestNewClusterForgetsTheOld(t *testing.T) {
+// TestNewGroupForgetsTheOld checks that a new group does not inherit the members and alarms of the group that its state comes from.
+func TestNewGroupForgetsTheOld(t *testing.T) {
 	meta := map[string][]byte{
-		stateName:   (&state{logTime: 7, receipts: map[uint64]Receipt{3: {1, 1}}, nodes: []uint64{3}}).append(nil),
+		stateName:   (&machineState{logTime: 7, receipts: map[uint64]Receipt{3: {1, 1}}, nodes: []uint64{3}}).append(nil),
 		membersName: appendMembers(nil, []Member{{Node: 3}}), alarmsName: appendAlarms(nil, []Alarm{{"NOSPACE", 3}}), "other": {1},
 	}
-	if err := forgetCluster(meta); err != nil {
+	if err := clearGroupState(meta); err != nil {
 		t.Fatal(err)
 	}
 	s, err := decodeState(meta[stateName])
@@ -55,7 +55,7 @@ func TestNewClusterForgetsTheOld(t *testing.T) {
 	}
 }
 
-// TestRestoreReadsToTheEnd: bytes behind a state may be those of another file.
+// TestRestoreReadsToTheEnd checks that trailing bytes after a state are refused, since they may belong to another file.
 func TestRestoreReadsToTheEnd(t *testing.T) {
 	r := newReplica(t)
 	r.apply(batches([]request{{now: 5, ops: []op{{args: []string{"SET", "a", "1"}}}}}, one))

@@ -16,8 +16,7 @@ import (
 //	incarnate  node                        varint
 //	           nonce                       8 bytes, little endian
 //
-// and ends there. Numbers of formats, kinds and flags are for ever: a retired one stays in these lists. A number that is not in them stops the node, since
-// other members may have applied the entry.
+// with no trailing bytes. The numbers of formats, kinds and flags are permanent: a retired one stays in these lists. An unknown number stops the node, since other members may have applied the entry.
 const (
 	entryFormat = 1
 
@@ -28,20 +27,20 @@ const (
 // errDamaged is returned for an entry that neither SealBatch nor AppendIncarnate has made.
 var errDamaged = errors.New("sm: damaged entry")
 
-// Header describes a batch. It stands in front of the requests.
+// Header describes a batch. It precedes the requests.
 type Header struct {
-	Node        uint64 // id of the node that proposes
-	Incarnation uint64 // of that node, issued by an incarnate entry
-	Number      uint64 // of the batch in its incarnation, from 1 without a gap
+	Node        uint64 // id of the proposing node
+	Incarnation uint64 // that node's incarnation, issued by an incarnate entry
+	Number      uint64 // sequence number of the batch in its incarnation, from 1 without gaps
 	Now         int64  // the proposer's estimate of log time, in milliseconds
-	Seed        uint64 // of all random choices when the batch is applied
+	Seed        uint64 // seeds all random choices when the batch is applied
 	Count       int    // requests in the body
 }
 
 // SealBatch appends the entry of a batch whose body is h.Count requests, made by AppendCommand and
 // AppendMulti for the first semantics version.
 func SealBatch(dst []byte, h Header, body []byte) []byte {
-	return SealBatchFor(semanticsLeast, dst, h, body)
+	return SealBatchFor(semanticsMin, dst, h, body)
 }
 
 // SealBatchFor is SealBatch for another semantics version. It should be the version of the state, so that members with an older program that knows it can
@@ -57,9 +56,9 @@ func SealBatchFor(version uint64, dst []byte, h Header, body []byte) []byte {
 	return append(dst, body...)
 }
 
-// AppendIncarnate appends the entry that asks for a new incarnation of node. The nonce distinguishes the answer from the one to an earlier entry.
+// AppendIncarnate appends the entry that requests a new incarnation of node. The nonce distinguishes the response from the response to an earlier entry.
 func AppendIncarnate(dst []byte, node, nonce uint64) []byte {
-	dst = append(dst, entryFormat, byte(semanticsLeast), entryIncarnate)
+	dst = append(dst, entryFormat, byte(semanticsMin), entryIncarnate)
 	dst = binary.AppendUvarint(dst, node)
 	return binary.LittleEndian.AppendUint64(dst, nonce)
 }
@@ -71,7 +70,7 @@ func (d *decoder) preamble(known uint64) (kind byte, err error) {
 		return 0, fmt.Errorf("sm: entry of format %d, where %d is known: %w", format, entryFormat, ErrNewer)
 	}
 	version := d.uvarint()
-	if !d.bad && (version < semanticsLeast || version > known) {
+	if !d.bad && (version < semanticsMin || version > known) {
 		return 0, unknownSemantics(version, known)
 	}
 	number := d.uvarint()
@@ -95,65 +94,64 @@ func (d *decoder) header() (h Header, err error) {
 	return h, nil
 }
 
-// decoder reads numbers and byte strings. If one is missing, it becomes bad and returns zeros from then on.
+// decoder reads numbers and byte strings. If one is missing, it sets bad and returns zeros from then on.
 type decoder struct {
-	b   []byte
-	at  int
-	bad bool
+	b      []byte
+	offset int
+	bad    bool
 }
 
-func (d *decoder) left() int { return len(d.b) - d.at }
+func (d *decoder) remaining() int { return len(d.b) - d.offset }
 
 func (d *decoder) fail() {
-	d.bad, d.at = true, len(d.b)
+	d.bad, d.offset = true, len(d.b)
 }
 
 func (d *decoder) byte() byte {
-	if d.at >= len(d.b) {
+	if d.offset >= len(d.b) {
 		d.fail()
 		return 0
 	}
-	d.at++
-	return d.b[d.at-1]
+	d.offset++
+	return d.b[d.offset-1]
 }
 
 func (d *decoder) uvarint() uint64 {
-	if d.at < len(d.b) && d.b[d.at] < 0x80 {
-		d.at++
-		return uint64(d.b[d.at-1])
+	if d.offset < len(d.b) && d.b[d.offset] < 0x80 {
+		d.offset++
+		return uint64(d.b[d.offset-1])
 	}
-	v, n := binary.Uvarint(d.b[d.at:])
+	v, n := binary.Uvarint(d.b[d.offset:])
 	if n <= 0 {
 		d.fail()
 		return 0
 	}
-	d.at += n
+	d.offset += n
 	return v
 }
 
 func (d *decoder) varint() int64 {
-	v, n := binary.Varint(d.b[d.at:])
+	v, n := binary.Varint(d.b[d.offset:])
 	if n <= 0 {
 		d.fail()
 		return 0
 	}
-	d.at += n
+	d.offset += n
 	return v
 }
 
 func (d *decoder) uint64() uint64 {
-	if d.left() < 8 {
+	if d.remaining() < 8 {
 		d.fail()
 		return 0
 	}
-	d.at += 8
-	return binary.LittleEndian.Uint64(d.b[d.at-8:])
+	d.offset += 8
+	return binary.LittleEndian.Uint64(d.b[d.offset-8:])
 }
 
-// count reads how many elements of at least size bytes follow. A count for which the entry is too short is damage, so callers never allocate more than a
-// small multiple of the entry.
+// count reads how many elements of at least size bytes follow. A count for which the entry is too short is treated as damage, so callers never allocate more than a small multiple of the entry's size.
 func (d *decoder) count(size int) int {
-	n, left := d.uvarint(), uint64(d.left())
+	n, left := d.uvarint(), uint64(d.remaining())
 	if n > left || n*uint64(size) > left {
 		d.fail()
 		return 0
@@ -163,15 +161,15 @@ func (d *decoder) count(size int) int {
 
 // bytes reads a byte string; it aliases the entry.
 func (d *decoder) bytes() []byte {
-	if at := d.at + 1; at <= len(d.b) {
-		if n := int(d.b[d.at]); n < 0x80 && n <= len(d.b)-at { // most are that short
-			d.at = at + n
-			return d.b[at:d.at:d.at]
+	if at := d.offset + 1; at <= len(d.b) {
+		if n := int(d.b[d.offset]); n < 0x80 && n <= len(d.b)-at { // most are that short
+			d.offset = at + n
+			return d.b[at:d.offset:d.offset]
 		}
 	}
 	n := d.count(1)
-	d.at += n
-	return d.b[d.at-n : d.at : d.at]
+	d.offset += n
+	return d.b[d.offset-n : d.offset : d.offset]
 }
 
 // database reads the number of a database.

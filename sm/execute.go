@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// ClockCommand is the internal command that sets log time to the wall clock, at a start: " CLOCK wall-ms".
+// ClockCommand is the internal command that sets log time to the wall clock at startup: " CLOCK wall-ms".
 const ClockCommand = " CLOCK"
 
 // machineCommands are the internal commands on the machine's own state; those on keys are in package command. An error stops the node.
@@ -17,77 +17,77 @@ var machineCommands = map[string]func(*execution, *keyspace.Tx) (resp.Value, err
 	ClockCommand:     func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.clock(), nil },
 	AlarmCommand:     func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.alarm(), nil },
 	MemberCommand:    func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.member(), nil },
-	SemanticsCommand: func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.raise() },
-	FollowCommand:    func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.follow(tx), nil },
+	SemanticsCommand: func(x *execution, _ *keyspace.Tx) (resp.Value, error) { return x.raiseSemantics() },
+	FollowCommand:    func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.changeSource(tx), nil },
 	TakeCommand:      func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.take(tx), nil },
 	SlotsCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.changeSlots(tx), nil },
 	SweepCommand:     func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.sweep(tx), nil },
 	RelayedCommand:   func(x *execution, tx *keyspace.Tx) (resp.Value, error) { return x.relayed(tx), nil },
 }
 
-// wallMax is the end of the year 9999: deadlines reckoned from a later log time might overflow.
+// wallMax is the end of the year 9999: deadlines computed from a later log time might overflow.
 const wallMax = 253402300799999
 
-// execution runs the requests of one batch. A Machine has one, so that its buffers are used again.
+// execution runs the requests of one batch. A Machine has one, so that its buffers are reused.
 type execution struct {
-	m     *Machine
-	space *keyspace.Space
-	d     decoder
-	h     Header
-	local *Local // nil: no replies
-	next  int    // of local.Ops
+	m      *Machine
+	space  *keyspace.Space
+	d      decoder
+	h      Header
+	local  *Local // nil if this node builds no replies
+	nextOp int    // index into local.Ops
 
-	fault     error // that the handler of the last command returned
-	limit     error // the first limit that a write of the present request has exceeded, alike on all members
-	readLimit error // the same for its reads, which only this node knows
-	undone    bool  // the present request is a trial that was undone
-	skipping  bool  // a request of the present chain was undone, so the later ones are skipped
-	locked    bool  // the store's lock is held
-	held      int   // ops since it was taken
-	since     int   // value of made when it was taken
-	listening bool  // this node may have subscribers for messages and notifications
-	wrote     bool  // the present MULTI block may have changed something
-	replied   int   // bytes of replies to the present MULTI block so far
-	follows   bool  // the present request is of kind requestFollowed
-	strings   int64 // bytes of the strings that the reads of the present block return: see exceedsTrialReplies
-	kind      byte  // of the present request
-	queue     bool  // the present request may have several commands; those that cannot be undone are not allowed there
+	handlerErr     error // the error that the handler of the last command returned
+	writeLimitErr  error // the first limit that a write of the current request has exceeded; the same on all members
+	readLimitErr   error // the same for its reads, which only this node knows
+	rolledBack     bool  // the current request is a bounded attempt that was rolled back
+	skippingChain  bool  // a request of the current chain was rolled back, so the later ones are skipped
+	locked         bool  // the store's lock is held
+	opsUnderLock   int   // ops since the lock was taken
+	bytesAtLock    int   // value of bytesProduced when the lock was taken
+	hasSubscribers bool  // this node may have subscribers for messages and notifications
+	wrote          bool  // the current MULTI block may have changed something
+	replyBytes     int   // bytes of replies to the current MULTI block so far
+	fromSource     bool  // the current request is of kind requestFromSource
+	stringBytes    int64 // bytes of the strings that the reads of the current MULTI block return: see exceedsAttemptReplies
+	kind           byte  // kind of the current request
+	multiCommand   bool  // the current request may have several commands; commands that cannot be rolled back are not allowed in it
 
-	args  [][]byte
-	name  []byte        // of the command that was looked up last,
-	spec  *command.Spec // and its declaration
-	ahead prefetcher
-	read  command.ReadCall
-	write command.WriteCall
-	view  keyspace.View
-	row   []byte
-	op    *LocalOp // of the write that runs
-	gap   *LocalOp // the read that makes the reply to the last command later, or nil
-	edits []mvcc.Edit
+	args         [][]byte
+	lastName     []byte        // name of the command that was looked up last
+	lastSpec     *command.Spec // declaration of that command
+	prefetcher   prefetcher
+	read         command.ReadCall
+	write        command.WriteCall
+	view         keyspace.View
+	row          []byte
+	op           *LocalOp // op of the write that is running
+	deferredRead *LocalOp // the read that builds the reply to the last command later, or nil
+	edits        []mvcc.Edit
 
-	client []byte // name of the client of the present request; nil if it is not known
-	node   string // name of the node that proposed the batch
-	own    []byte // buffer for names that origin makes
+	client    []byte // name of the current request's client; nil if it is not known
+	node      string // name of the node that proposed the batch
+	originBuf []byte // buffer for the names that origin builds
 
 	loaded []mvcc.Loaded // values that the entry has read from the disk
 
-	deferCachedReads bool         // the request is a trial, or runs on a fork: see cached.go
+	deferCachedReads bool         // the request is a bounded attempt, or runs on a scratch store: see cached.go
 	cachedReads      []cachedRead // collected while deferCachedReads is set
 }
 
-// run executes the batch whose header was just read. It releases the store's lock now and then for readers.
+// run executes the batch whose header was just read. It periodically releases the store's lock for readers.
 func (x *execution) run(h Header, local *Local) error {
-	x.space = x.m.home.Load().space
-	x.h, x.local, x.next = h, local, 0
-	x.client, x.node, x.skipping = nil, x.m.nameOf(h.Node), false
+	x.space = x.m.opened.Load().space
+	x.h, x.local, x.nextOp = h, local, 0
+	x.client, x.node, x.skippingChain = nil, x.m.nameOf(h.Node), false
 	x.lock()
-	x.m.advance(h.Now, clockStepMax)
-	x.listening = x.m.o.Listening != nil && x.m.o.Listening()
-	x.space.Hear(x.listening)
-	x.held, x.since = 0, x.made()
-	x.riders()
+	x.m.advanceLogTime(h.Now, clockStepMax)
+	x.hasSubscribers = x.m.o.HasSubscribers != nil && x.m.o.HasSubscribers()
+	x.space.SetHasSubscribers(x.hasSubscribers)
+	x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
+	x.runInlineOps()
 	for i := range h.Count {
-		x.turn()
+		x.yieldLock()
 		if i%mvcc.PrefetchMax == 0 {
 			x.prefetch(h.Count - i)
 		}
@@ -95,14 +95,14 @@ func (x *execution) run(h Header, local *Local) error {
 			x.unlock()
 			return fmt.Errorf("request %d of %d: %w", i+1, h.Count, err)
 		}
-		x.riders()
+		x.runInlineOps()
 	}
-	x.warm()
+	x.makeResident()
 	x.unlock()
-	if x.d.left() > 0 {
-		return fmt.Errorf("%w: %d bytes behind its %d requests", errDamaged, x.d.left(), h.Count)
+	if x.d.remaining() > 0 {
+		return fmt.Errorf("%w: %d bytes behind its %d requests", errDamaged, x.d.remaining(), h.Count)
 	}
-	if local != nil && x.next < len(local.Ops) {
+	if local != nil && x.nextOp < len(local.Ops) {
 		panic(fmt.Sprintf("sm: batch %d has %d requests, fewer than the replies waited for", h.Number, h.Count))
 	}
 	x.local, x.space, x.d.b, x.client = nil, nil, nil, nil
@@ -113,18 +113,18 @@ func (x *execution) run(h Header, local *Local) error {
 	return nil
 }
 
-// turn is called before each op. It releases the store's lock for readers after many ops, or long ones.
-func (x *execution) turn() {
-	if x.held >= lockRequestsMax || x.made()-x.since > lockBytesMax {
+// yieldLock is called before each op. After many ops, or long ones, it briefly releases the store's lock for readers.
+func (x *execution) yieldLock() {
+	if x.opsUnderLock >= lockRequestsMax || x.bytesProduced()-x.bytesAtLock > lockBytesMax {
 		x.unlock()
-		x.held, x.since = 0, x.made()
+		x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
 		x.lock()
 	}
-	x.held++
+	x.opsUnderLock++
 }
 
-// made returns how many bytes the batch has written, with those of its replies.
-func (x *execution) made() int {
+// bytesProduced returns how many bytes the batch has written, including its replies.
+func (x *execution) bytesProduced() int {
 	n := x.m.batch.Bytes()
 	if x.local != nil {
 		n += len(x.local.Out)
@@ -144,81 +144,81 @@ func (x *execution) unlock() {
 	}
 }
 
-// riders makes the replies that need no request of the entry, up to the next one that does.
-func (x *execution) riders() {
+// runInlineOps builds the replies of the ops that have no request in the entry, up to the next op that has one.
+func (x *execution) runInlineOps() {
 	l := x.local
 	if l == nil {
 		return
 	}
-	for ; x.next < len(l.Ops) && l.Ops[x.next].Kind != OpRequest; x.next++ {
-		if op := &l.Ops[x.next]; x.skipping && op.Chained {
-			op.Large, op.End = &Large{Undone: true, Skipped: true}, len(l.Out)
+	for ; x.nextOp < len(l.Ops) && l.Ops[x.nextOp].Kind != OpRequest; x.nextOp++ {
+		if op := &l.Ops[x.nextOp]; x.skippingChain && op.Chained {
+			op.Large, op.ReplyEnd = &Large{RolledBack: true, Skipped: true}, len(l.Out)
 			continue
 		}
-		x.turn()
-		if op := &l.Ops[x.next]; op.Cache != nil {
-			x.m.o.Cached(op, nil, commandKeys(op.Spec, op.Args))
+		x.yieldLock()
+		if op := &l.Ops[x.nextOp]; op.Cache != nil {
+			x.m.o.OnCachedRead(op, nil, commandKeys(op.Spec, op.Args))
 		}
-		switch op := &l.Ops[x.next]; {
+		switch op := &l.Ops[x.nextOp]; {
 		case op.Kind == OpReply:
-			for _, reply := range op.Ready {
+			for _, reply := range op.ReadyReplies {
 				l.Out = append(l.Out, reply...)
 			}
-		case len(l.Out) > ridersBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
-			op.Late = &LateRead{Place: Place{x.space.Store.View().Revision(), x.space.TimeIn(op.DB, x.m.state.logTime)}}
+		case len(l.Out) > inlineReplyBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
+			op.Deferred = &DeferredRead{Position: Position{x.space.Store.View().Revision(), x.space.TimeIn(op.DB, x.m.state.logTime)}}
 		default:
-			l.Out = x.ride(op).Append(l.Out, op.Proto)
+			l.Out = x.runInlineRead(op).Append(l.Out, op.Proto)
 		}
-		l.Ops[x.next].End = len(l.Out)
+		l.Ops[x.nextOp].ReplyEnd = len(l.Out)
 	}
 }
 
-// ride runs a read at its place between the requests.
-func (x *execution) ride(op *LocalOp) resp.Value {
+// runInlineRead runs a read at its position between the requests.
+func (x *execution) runInlineRead(op *LocalOp) resp.Value {
 	now := x.m.state.logTime
 	x.view = x.space.View(op.DB, now, now, true)
-	x.view.Seed, x.view.Discreet = op.Seed, op.Discreet
-	x.view.TellMisses(x.listening, true)
+	x.view.Seed, x.view.NoTouch = op.Seed, op.Discreet
+	x.view.NotifyMisses(x.hasSubscribers, true)
 	x.read.Reset(op.Args, &x.view, op.Proto)
-	v, kept := x.readOrKeep(op.Spec, op)
-	if kept != nil {
-		op.Late = &LateRead{Kept: kept}
+	v, pinned := x.readOrPin(op.Spec, op)
+	if pinned != nil {
+		op.Deferred = &DeferredRead{Pinned: pinned}
 	}
 	return v
 }
 
 func (x *execution) runRead(spec *command.Spec) resp.Value {
-	if !x.queue {
+	if !x.multiCommand {
 		x.read.Budget.Reset(x.space.RequestSteps())
 	}
 	x.view.Reuse(x.loaded)
-	v, err := x.m.runRead(&x.read, spec, x.replyRoom())
+	v, err := x.m.runRead(&x.read, spec, x.replyLimit())
 	x.loaded = x.view.Loaded()
 	if err != nil && x.view.Need()&keyspace.NeedLong == 0 {
-		if x.m.abortFork(err); x.readLimit == nil && (command.IsLimit(err) || err == errReplyTooLong) {
-			x.readLimit = err
+		if x.m.abortScratchRun(err); x.readLimitErr == nil && (command.IsLimit(err) || err == errReplyTooLong) {
+			x.readLimitErr = err
 		}
 	}
 	return v
 }
 
-// replyRoom returns how many bytes the reply to the present command may take; 0 is any number.
-func (x *execution) replyRoom() int64 {
-	most := x.m.replyMax()
-	if most > 0 && x.queue {
-		most = max(most-int64(x.replied), 1)
+// replyLimit returns how many bytes the reply to the current command may take; 0 means no limit.
+func (x *execution) replyLimit() int64 {
+	limit := x.m.replyMax()
+	if limit > 0 && x.multiCommand {
+		limit = max(limit-int64(x.replyBytes), 1)
 	}
-	return most
+	return limit
 }
 
-// shortReplyMax is the length up to which the reply to a write is always made.
+// shortReplyMax is the length up to which the reply to a write is always built.
 const shortReplyMax = 1 << 10
 
-// fitting returns the reply to a write, or an error if it is too long for this node. In apply the write stays, as on the other members.
-func (x *execution) fitting(v resp.Value) resp.Value {
-	room, batchMax := x.replyRoom(), x.m.o.RepliesMax
-	if room > 0 && v.Longer(room) || batchMax > 0 && int64(len(x.local.Out)) > batchMax {
-		x.m.abortFork(errReplyTooLong)
+// limitReply returns the reply to a write, or an error if it is too long for this node. In apply the write still takes effect, as on the other members.
+func (x *execution) limitReply(v resp.Value) resp.Value {
+	limit, batchMax := x.replyLimit(), x.m.o.BatchReplyBytesMax
+	if limit > 0 && v.Longer(limit) || batchMax > 0 && int64(len(x.local.Out)) > batchMax {
+		x.m.abortScratchRun(errReplyTooLong)
 		return command.ErrorReply(errReplyTooLong)
 	}
 	return v
@@ -228,15 +228,15 @@ func (x *execution) fitting(v resp.Value) resp.Value {
 func (x *execution) request(i int) error {
 	var op *LocalOp
 	if l := x.local; l != nil {
-		if x.next == len(l.Ops) {
+		if x.nextOp == len(l.Ops) {
 			panic(fmt.Sprintf("sm: batch %d has %d requests, more than the replies waited for", x.h.Number, x.h.Count))
 		}
-		op = &l.Ops[x.next]
-		x.next++
+		op = &l.Ops[x.nextOp]
+		x.nextOp++
 	}
 	tx := x.space.Begin(x.m.batch, x.m.state.logTime, x.h.Seed+uint64(i)*seedStep)
-	tx.CountFrom(min(x.h.Now, wallMax))
-	if x.m.follow.Active() {
+	tx.SetTTLBase(min(x.h.Now, wallMax))
+	if x.m.source.Active() {
 		tx.SetReadOnly()
 	}
 	slots := x.space.Slots()
@@ -250,16 +250,16 @@ func (x *execution) request(i int) error {
 	}
 	changes := tx.Changes()
 	rev, changed := tx.Commit()
-	if users := x.space.TakeUserChanges(); users != nil && x.m.o.Users != nil {
-		x.m.o.Users(users, false)
+	if users := x.space.TakeUserChanges(); users != nil && x.m.o.OnUsers != nil {
+		x.m.o.OnUsers(users, false)
 	}
 	x.loaded = append(x.loaded, tx.Loaded()...)
 	if changed && tx.Since(keyspace.SemanticsOfOrigins) {
-		x.space.NoteOrigin(rev, x.m.state.logTime, x.origin(), x.node)
+		x.space.RecordOrigin(rev, x.m.state.logTime, x.origin(), x.node)
 	}
 	x.announce(changes, op)
 	if op != nil {
-		op.End = len(x.local.Out)
+		op.ReplyEnd = len(x.local.Out)
 		x.m.Lookups.Add(tx.Lookups())
 		if changed {
 			op.Rev = rev
@@ -271,10 +271,10 @@ func (x *execution) request(i int) error {
 // announce passes on changes that are final. It overwrites the list.
 func (x *execution) announce(changes []mvcc.Change, op *LocalOp) {
 	if t := x.space.Slots(); t != nil {
-		x.endInShard(t, changes, op)
+		x.afterShardRequest(t, changes, op)
 	}
-	if len(changes) > 0 && (x.kind == requestResult || x.kind == requestLongResult || changes[0].Keyspace == mvcc.DraftSpace) {
-		changes = x.m.withoutDrafts(changes)
+	if len(changes) > 0 && (x.kind == requestResult || x.kind == requestLongResult || changes[0].Keyspace == mvcc.StagingSpace) {
+		changes = x.m.withoutStagedKeys(changes)
 	}
 	if len(changes) > 0 && x.m.o.OnCommit != nil {
 		x.m.o.OnCommit(changes, op)
@@ -289,8 +289,8 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 	if client != nil {
 		x.client = client
 	}
-	x.replied, x.limit, x.readLimit = 0, nil, nil
-	defer func() { x.queue = false }()
+	x.replyBytes, x.writeLimitErr, x.readLimitErr = 0, nil, nil
+	defer func() { x.multiCommand = false }()
 	if kind == requestChainFirst || kind == requestChainNext {
 		return x.chained(tx, op, kind == requestChainFirst)
 	}
@@ -299,26 +299,26 @@ func (x *execution) transact(tx *keyspace.Tx, op *LocalOp) error {
 
 // dispatch runs the request whose kind was just read.
 func (x *execution) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
-	x.kind, x.queue = kind, kind != requestCommand
+	x.kind, x.multiCommand = kind, kind != requestCommand
 	switch {
 	case x.d.bad:
 		return errDamaged
 	case kind == requestCommand:
-		return x.single(tx, op)
+		return x.singleCommand(tx, op)
 	case kind == requestMulti:
 		if t := tx.Slots(); t != nil && x.refusesMulti(t, op) {
 			return nil
 		}
 		return x.multi(tx, op)
-	case kind == requestFollowed:
-		return x.followed(tx, op)
-	case requestTrial <= kind && kind <= requestRemoval:
+	case kind == requestFromSource:
+		return x.applyFromSource(tx, op)
+	case requestAttempt <= kind && kind <= requestRemoval:
 		return x.large(tx, op)
 	}
 	return fmt.Errorf("sm: request of kind %d, which is unknown: %w", kind, ErrNewer)
 }
 
-func (x *execution) single(tx *keyspace.Tx, op *LocalOp) error {
+func (x *execution) singleCommand(tx *keyspace.Tx, op *LocalOp) error {
 	var db uint32
 	db, x.args = x.d.command(x.args[:0])
 	if x.d.bad {
@@ -332,26 +332,26 @@ func (x *execution) single(tx *keyspace.Tx, op *LocalOp) error {
 		return err
 	}
 	switch {
-	case x.gap != nil:
-		x.piece(op, len(x.local.Out))
-	case x.m.forked && v.Longer(pieceBytes): // or apply would have to copy it
-		op.Long = &LongReply{Pieces: v.Pieces(op.Proto)}
+	case x.deferredRead != nil:
+		x.flushReplyPiece(op, len(x.local.Out))
+	case x.m.onScratch && v.Longer(pieceBytes): // otherwise apply would have to copy it
+		op.LongReply = &LongReply{Pieces: v.Pieces(op.Proto)}
 	default:
 		x.local.Out = v.Append(x.local.Out, op.Proto)
 	}
-	x.tellBlocked(op, blocks(x.fault, op.Again))
+	x.notifyBlocked(op, mustBlock(x.handlerErr, op.IsRetry))
 	return nil
 }
 
-func (x *execution) tellBlocked(op *LocalOp, blocked bool) {
-	if op.Blocked = blocked; blocked && x.m.o.Blocked != nil {
-		x.m.o.Blocked(op)
+func (x *execution) notifyBlocked(op *LocalOp, blocked bool) {
+	if op.Blocked = blocked; blocked && x.m.o.OnBlocked != nil {
+		x.m.o.OnBlocked(op)
 	}
 }
 
 // command runs x.args in tx. It returns an error if the entry cannot be applied; errors of the command itself are replies.
 func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
-	x.fault = nil
+	x.handlerErr = nil
 	if name := x.args[0]; len(name) > 0 && name[0] == ' ' {
 		if run := machineCommands[string(name)]; run != nil {
 			return run(x, tx)
@@ -361,28 +361,28 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	if x.queue && spec.Flags&(command.Internal|command.Undoable) == command.Internal {
+	if x.multiCommand && spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal {
 		return resp.None, fmt.Errorf("sm: command %q in a MULTI block, where it cannot be applied", spec.Name)
 	}
 	if !spec.Arity.Allows(len(x.args)) {
 		return command.WrongArity(spec.Name), nil
 	}
-	if refusal := x.refuses(spec); !refusal.IsNone() {
+	if refusal := x.replicaRefusal(spec); !refusal.IsNone() {
 		return refusal, nil
 	}
 	if t := tx.Slots(); t != nil {
-		if refusal := x.misplaced(t, tx.Database(), spec); !refusal.IsNone() {
+		if refusal := x.slotRefusal(t, tx.Database(), spec); !refusal.IsNone() {
 			return refusal, nil
 		}
 	}
-	if x.m.forked {
-		spec.BeginOn(tx.Fork())
+	if x.m.onScratch {
+		spec.BeginOnScratch(tx.Scratch())
 	}
 	proto := resp.RESP2
-	x.write.Audience, x.write.Unheard = nil, op == nil
+	x.write.CountSubscribers, x.write.DiscardReply = nil, op == nil
 	if op != nil {
 		proto = op.Proto
-		x.write.Audience = x.m.o.Audience
+		x.write.CountSubscribers = x.m.o.CountSubscribers
 	}
 	if spec.Write != nil {
 		x.wrote = true
@@ -391,46 +391,45 @@ func (x *execution) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
 		if x.write.Cached = nil; op != nil && op.Cache != nil {
 			x.write.Cached = &command.CachedReads{}
 		}
-		x.op, x.write.Later = op, x
-		if v, x.fault = x.m.runWrite(&x.write, spec); x.gap != nil && v.IsError() {
-			x.gap.DropKept()
-			x.gap = nil
+		x.op, x.write.Deferrer = op, x
+		if v, x.handlerErr = x.m.runWrite(&x.write, spec); x.deferredRead != nil && v.IsError() {
+			x.deferredRead.Unpin()
+			x.deferredRead = nil
 		}
-		if x.op = nil; x.fault != nil && x.limit == nil && command.IsLimit(x.fault) && !x.write.IsReadInWrite(spec) {
-			x.limit = x.fault
+		if x.op = nil; x.handlerErr != nil && x.writeLimitErr == nil && command.IsLimit(x.handlerErr) && !x.write.IsReadInWrite(spec) {
+			x.writeLimitErr = x.handlerErr
 		}
 		if x.write.Denials != nil {
-			x.m.tellDenials(op, &x.write.Caller)
+			x.m.notifyDenials(op, &x.write.Caller)
 		}
 		if x.write.Cached != nil {
 			x.noteCachedReadsOfWrite(tx, op, spec)
 		}
 		if op != nil && v.Longer(shortReplyMax) {
-			v = x.fitting(v)
+			v = x.limitReply(v)
 		}
 		return v, nil
 	}
-	if x.exceedsTrialReplies(tx, spec) || op == nil {
+	if x.exceedsAttemptReplies(tx, spec) || op == nil {
 		return resp.None, nil // no client waits for this read
 	}
 	if op.Cache != nil {
 		x.noteCachedRead(tx, op, spec, tx.Progress())
 	}
 	x.view = tx.View()
-	x.view.TellMisses(x.listening, true)
+	x.view.NotifyMisses(x.hasSubscribers, true)
 	x.read.Reset(x.args, &x.view, proto)
 	return x.queuedRead(spec, op), nil
 }
 
-// lookup finds the declaration of a command. Servers propose only commands that they know, so an unknown one was proposed by a newer version. Many a
-// command has the same name as the one before, so that one is kept.
+// lookup finds the declaration of a command. Servers propose only commands that they know, so an unknown one was proposed by a newer version. Consecutive commands often have the same name, so the last result is cached.
 func (x *execution) lookup(args [][]byte) (*command.Spec, error) {
-	if x.spec == nil || string(args[0]) != string(x.name) {
-		if x.spec = x.m.o.Table.Lookup(args[0]); x.spec != nil {
-			x.name = append(x.name[:0], args[0]...)
+	if x.lastSpec == nil || string(args[0]) != string(x.lastName) {
+		if x.lastSpec = x.m.o.Table.Lookup(args[0]); x.lastSpec != nil {
+			x.lastName = append(x.lastName[:0], args[0]...)
 		}
 	}
-	spec := x.spec
+	spec := x.lastSpec
 	if spec != nil && len(spec.Sub) > 0 && len(args) > 1 {
 		spec = spec.Lookup(args[1])
 	}
@@ -440,7 +439,7 @@ func (x *execution) lookup(args [][]byte) (*command.Spec, error) {
 	return spec, nil
 }
 
-// clock is ClockCommand.
+// clock executes ClockCommand.
 func (x *execution) clock() resp.Value {
 	x.write.Reset(x.args, nil, resp.RESP2)
 	if x.write.Len() != 2 {
@@ -453,6 +452,6 @@ func (x *execution) clock() resp.Value {
 	if wall > wallMax {
 		return resp.Error("ERR no wall clock shows that")
 	}
-	x.m.advance(wall, max(0, wall-x.m.state.logTime))
+	x.m.advanceLogTime(wall, max(0, wall-x.m.state.logTime))
 	return resp.OK()
 }

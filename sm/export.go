@@ -7,9 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Export writes all keys as of the newest revision to w, as a file of Redis: see keyspace.Export. It calls started with the revision before that can be
-// compacted. It locks the store for a few hundred keys or elements at a time. It returns mvcc.ErrCompacted if compaction passes the revision meanwhile, and
-// mvcc.ErrStopped once stop is closed.
+// Export writes all keys as of the newest revision to w, as an RDB file: see keyspace.Export. It calls started with the revision before that revision can be compacted. It locks the store for a few hundred keys or elements at a time. It returns mvcc.ErrCompacted if compaction passes the revision meanwhile, and mvcc.ErrStopped once stop is closed.
 func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev uint64), stop <-chan struct{}) error {
 	e := exportWalk{m: m}
 	err := e.begin(w, o, started)
@@ -30,22 +28,22 @@ func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev
 	return err
 }
 
-// exportWalk is an Export under way.
+// exportWalk is an Export in progress.
 type exportWalk struct {
-	m    *Machine
-	home *home
-	x    *keyspace.Export
+	m      *Machine
+	opened *openStore
+	x      *keyspace.Export
 }
 
 func (e *exportWalk) begin(w io.Writer, o keyspace.ExportOptions, started func(rev uint64)) (err error) {
 	e.m.mu.RLock()
 	defer e.m.mu.RUnlock()
-	if e.home = e.m.home.Load(); e.home == nil {
+	if e.opened = e.m.opened.Load(); e.opened == nil {
 		return errClosed
 	}
-	e.home.store.RLock()
-	defer e.home.store.RUnlock()
-	if e.x, err = e.home.space.Export(w, o); err == nil {
+	e.opened.store.RLock()
+	defer e.opened.store.RUnlock()
+	if e.x, err = e.opened.space.Export(w, o); err == nil {
 		started(e.x.Revision())
 	}
 	return err
@@ -55,17 +53,17 @@ func (e *exportWalk) begin(w io.Writer, o keyspace.ExportOptions, started func(r
 func (e *exportWalk) step() (done bool, err error) {
 	e.m.mu.RLock()
 	defer e.m.mu.RUnlock()
-	if e.m.home.Load() != e.home {
+	if e.m.opened.Load() != e.opened {
 		return false, errClosed
 	}
-	if done, err = e.look(); err == nil {
+	if done, err = e.readStep(); err == nil {
 		err = e.x.Write()
 	}
 	return done, err
 }
 
-func (e *exportWalk) look() (bool, error) {
-	e.home.store.RLock()
-	defer e.home.store.RUnlock()
+func (e *exportWalk) readStep() (bool, error) {
+	e.opened.store.RLock()
+	defer e.opened.store.RUnlock()
 	return e.x.Step()
 }

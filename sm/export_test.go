@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// An export is what DUMP says of each key, whatever is written between its steps.
+// An export equals the DUMP of each key, whatever is written between its steps.
 func TestLawExport(t *testing.T) {
 	passed := 0
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, typed []request) {
@@ -38,7 +38,7 @@ func TestLawExport(t *testing.T) {
 		}
 		for done := false; !done && err == nil; {
 			rest = r.some(rng, rest)
-			if done, err = x.look(); err == nil {
+			if done, err = x.readStep(); err == nil {
 				rest = r.some(rng, rest)
 				err = x.x.Write()
 			}
@@ -61,7 +61,7 @@ func TestLawExport(t *testing.T) {
 
 func noAux(uint64) []string { return nil }
 
-var everything = keyspace.ExportOptions{Fields: true, Aux: noAux}
+var everything = keyspace.ExportOptions{FieldDeadlines: true, Aux: noAux}
 
 // some applies a few of the entries and returns the others.
 func (r *replicaRig) some(rng *rand.Rand, entries []entry) []entry {
@@ -70,7 +70,7 @@ func (r *replicaRig) some(rng *rand.Rand, entries []entry) []entry {
 	return entries[n:]
 }
 
-// dumps are all keys of the present, with what DUMP says of them.
+// dumps returns all current keys with their DUMP payloads.
 func (r *replicaRig) dumps(t *testing.T) string {
 	t.Helper()
 	var lines []string

@@ -76,7 +76,7 @@ func (l *goldenLog) add(request []byte) {
 func (l *goldenLog) proposed(line []string) bool {
 	args := op{args: line}.bytes()
 	known := l.table.Lookup(args[0]) != nil || machineCommands[line[0]] != nil
-	return known && uint64(needs(l.table, args)) <= l.version
+	return known && uint64(requiredSemantics(l.table, args)) <= l.version
 }
 
 func (l *goldenLog) number(word string) uint64 {
@@ -93,9 +93,9 @@ func (l *goldenLog) direct(line []string) {
 		l.now += int64(l.number(line[1]))
 		l.direct([]string{command.Tick})
 	case line[0] == "@followed":
-		if l.version >= uint64(keyspace.SemanticsOfFollowing) && l.proposed(line[4:]) {
+		if l.version >= uint64(keyspace.SemanticsOfReplicaGroups) && l.proposed(line[4:]) {
 			ops := []Op{{Args: op{args: line[4:]}.bytes()}}
-			l.add(AppendFollowed(nil, l.number(line[1]), l.number(line[2]), l.number(line[3]), 0, ops))
+			l.add(AppendFromSource(nil, l.number(line[1]), l.number(line[2]), l.number(line[3]), 0, ops))
 		}
 	case l.proposed(line):
 		l.add(AppendCommand(nil, 0, op{args: line}.bytes()))

@@ -81,7 +81,7 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// TestGuardsOfHashes: a hash all of whose fields are due is gone, for a guard as for everybody, and its removal changes nothing.
+// TestGuardsOfHashes checks that a hash whose fields have all expired counts as missing for a guard too, and that its removal changes nothing.
 func TestGuardsOfHashes(t *testing.T) {
 	const due, mortal = "HSET k f 1 g 1/HPEXPIRE k 500 FIELDS 2 f g/wait", "HSET k f 1 g 1/HPEXPIRE k 500 FIELDS 2 f g"
 	own := slices.DeleteFunc(testCommands(), func(s command.Spec) bool { return s.Name != "NOW" }) // for "wait"
@@ -133,7 +133,7 @@ func TestGuardInTheSameApply(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.steps("PUT other 1")
 	g := r.watch("k")
-	g.View = 2 // as of WIPE, which is yet to come: a view of a batch being applied
+	g.ViewRevision = 2 // as of WIPE, which is yet to come: a view of a batch being applied
 	var b batch
 	b.command("WIPE").command("PUT x 1").command("WIPE")
 	b.add(AppendMulti(b.body, []Guard{g}, []Op{{Args: words("SHOW k")}}), LocalOp{})

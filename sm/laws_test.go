@@ -23,16 +23,16 @@ const crashesMax = 10
 
 // replicaRig is one replica that may crash and come back.
 type replicaRig struct {
-	t      testing.TB
-	fs     *vfs.MemFS
-	m      *Machine
-	locals map[uint64]*Local // by batch number
-	asked  int
-	chance *rand.Rand // what is cold is up to it; nil: values stay in memory
+	t           testing.TB
+	fs          *vfs.MemFS
+	m           *Machine
+	locals      map[uint64]*Local // by batch number
+	asked       int
+	offloadRand *rand.Rand // decides which values are cold; if nil, values stay in memory
 	program
 }
 
-// program is what a replica runs, beside what all do.
+// program is what distinguishes the program of one replica from the others.
 type program struct {
 	knows    uint64 // semantics version; 0 is the newest
 	commands []command.Spec
@@ -40,10 +40,10 @@ type program struct {
 
 func newReplica(t testing.TB) *replicaRig { return newReplicaOf(t, program{}) }
 
-// newCoolReplica is a replica whose memory is short, now and then.
-func newCoolReplica(t testing.TB, rng *rand.Rand) *replicaRig {
+// newOffloadingReplica returns a replica that offloads values at random moments.
+func newOffloadingReplica(t testing.TB, rng *rand.Rand) *replicaRig {
 	r := newReplica(t)
-	r.chance = rand.New(rand.NewPCG(rng.Uint64(), 9))
+	r.offloadRand = rand.New(rand.NewPCG(rng.Uint64(), 9))
 	return r
 }
 
@@ -57,13 +57,13 @@ func newReplicaOf(t testing.TB, p program) *replicaRig {
 func (r *replicaRig) open() (applied uint64) {
 	r.t.Helper()
 	var table *command.Table
-	table = command.NewTable(append(command.Families(), spoil(func() *command.Table { return table }), r.commands)...)
+	table = command.NewTable(append(command.Families(), failAfter(func() *command.Table { return table }), r.commands)...)
 	r.m = New(Options{
 		Table:     table,
 		Semantics: r.knows,
-		Store:     mvcc.Options{FS: r.fs, Seed: 1, HeapMemory: true, MemTableBytes: 256 << 10, CacheBytes: 1 << 20, MaxMemory: r.room()},
+		Store:     mvcc.Options{FS: r.fs, Seed: 1, HeapMemory: true, MemTableBytes: 256 << 10, CacheBytes: 1 << 20, MaxMemory: r.startupMemory()},
 		Local:     func(_, _, number uint64) *Local { return r.locals[number] },
-		Panicked: func(name string, reason any, stack []byte) {
+		OnPanic: func(name string, reason any, stack []byte) {
 			r.t.Errorf("%s panicked: %v\n%s", name, reason, stack)
 		},
 	})
@@ -90,23 +90,23 @@ func (r *replicaRig) apply(entries []entry) {
 	if err := r.m.Apply(sequence(entries...)); err != nil {
 		r.t.Fatal(err)
 	}
-	if r.chance != nil && r.chance.IntN(3) == 0 {
+	if r.offloadRand != nil && r.offloadRand.IntN(3) == 0 {
 		store := r.m.Space().Store
 		store.Lock()
 		defer store.Unlock()
-		store.Cool(math.MaxInt64, 1+r.chance.IntN(200))
+		store.Offload(math.MaxInt64, 1+r.offloadRand.IntN(200))
 	}
 }
 
-// room is what a start may fill with values: all there is, or nothing.
-func (r *replicaRig) room() int64 {
-	if r.chance == nil {
+// startupMemory returns how much memory values may take at startup: all of it, or none.
+func (r *replicaRig) startupMemory() int64 {
+	if r.offloadRand == nil {
 		return 0
 	}
-	return r.chance.Int64N(2)
+	return r.offloadRand.Int64N(2)
 }
 
-// hashes are the chain hash and that of all there is to be seen at a revision.
+// hashes returns the chain hash, and the hash of everything visible at a revision.
 func (r *replicaRig) hashes(rev uint64) string {
 	r.t.Helper()
 	store := r.m.Space().Store
@@ -148,14 +148,13 @@ func (o op) bytes() (args [][]byte) {
 	return args
 }
 
-// batches cuts a log into entries: size tells how many requests the next may have. Log time is a batch's, so
-// requests of different times never share one; and each request has the same chance wherever it is.
+// batches splits a log into entries: size returns how many requests the next may have. A batch has one log time, so requests with different times never share one. Each request gets the same random numbers wherever it is.
 func batches(log []request, size func() int) (entries []entry) {
 	entries = append(entries, entry{1, AppendIncarnate(nil, testNode, 1)})
 	for from := 0; from < len(log); {
 		var body []byte
-		to, most := from, size()
-		for ; to < len(log) && to < from+most && log[to].now == log[from].now; to++ {
+		to, limit := from, size()
+		for ; to < len(log) && to < from+limit && log[to].now == log[from].now; to++ {
 			body = log[to].append(body)
 		}
 		h := Header{
@@ -201,14 +200,14 @@ func (r *replicaRig) checkViews(w *world) {
 			r.t.Fatal(err)
 		}
 		for db := range uint32(worldDatabases) {
-			want, n := w.past[rev][db], 0
+			want, n := w.history[rev][db], 0
 			view.Ascend(view.Keyspace(db), nil, func(it mvcc.Item) bool {
 				n++
 				value, err := view.Load(it)
 				if err != nil {
 					r.t.Fatal(err)
 				}
-				if got := (thing{string(value), it.Deadline}); got != want[string(it.Key)] {
+				if got := (modelValue{string(value), it.Deadline}); got != want[string(it.Key)] {
 					r.t.Fatalf("at %d database %d has %s = %.40v, want %.40v", rev, db, it.Key, got, want[string(it.Key)])
 				}
 				return true
@@ -223,7 +222,7 @@ func (r *replicaRig) checkViews(w *world) {
 func TestLawModel(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := randomLog(rng, 400)
-		r, w := newCoolReplica(t, rng), newWorld()
+		r, w := newOffloadingReplica(t, rng), newWorld()
 		for i, e := range batches(log, one) {
 			if i == 0 {
 				r.apply([]entry{e})
@@ -251,7 +250,7 @@ func TestLawSplit(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
 		want := reference(t, log).summary()
-		r := newCoolReplica(t, rng)
+		r := newOffloadingReplica(t, rng)
 		for rest := batches(log, func() int { return 1 + rng.IntN(60) }); len(rest) > 0; {
 			n := 1 + rng.IntN(min(len(rest), 10))
 			r.apply(rest[:n])
@@ -263,12 +262,12 @@ func TestLawSplit(t *testing.T) {
 	})
 }
 
-// A crash at any time costs nothing that the log does not give back.
+// A crash at any time loses nothing that the log does not restore.
 func TestLawCrash(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
 		want := reference(t, log).summary()
-		r := newCoolReplica(t, rng)
+		r := newOffloadingReplica(t, rng)
 		entries := batches(log, func() int { return 1 + rng.IntN(10) })
 		crashes := 0
 		for at := 0; at < len(entries); {
@@ -291,13 +290,13 @@ func TestLawCrash(t *testing.T) {
 	})
 }
 
-// A snapshot is as good as the log in front of it, for a replica that has some of it or none, and crashes.
+// A snapshot is equivalent to the log before it, for a replica that has some of that log or none, and crashes.
 func TestLawSnapshot(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
 		want := reference(t, log)
 		entries := batches(log, func() int { return 1 + rng.IntN(10) })
-		from, to := newCoolReplica(t, rng), newCoolReplica(t, rng)
+		from, to := newOffloadingReplica(t, rng), newOffloadingReplica(t, rng)
 		some := rng.IntN(len(entries) / 2)
 		at := some + rng.IntN(len(entries)-some)
 		to.apply(entries[:some])
@@ -311,7 +310,7 @@ func TestLawSnapshot(t *testing.T) {
 		if err := errors.Join(src.WriteTo(&stream, nil), src.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if rng.IntN(2) == 0 { // the first try breaks off
+		if rng.IntN(2) == 0 { // the first attempt is interrupted
 			to.m.Recover(strings.NewReader(stream.String()[:rng.IntN(stream.Len())]), nil)
 		}
 		if err := to.m.Recover(strings.NewReader(stream.String()), nil); err != nil {
@@ -352,7 +351,7 @@ func TestLawCompaction(t *testing.T) {
 				log = append(log, request{now: q.now, ops: []op{{args: []string{command.CompactStep, fmt.Sprint(1 + rng.IntN(30))}}}})
 			}
 		}
-		want, r := reference(t, plain), newCoolReplica(t, rng)
+		want, r := reference(t, plain), newOffloadingReplica(t, rng)
 		entries := batches(log, func() int { return 1 + rng.IntN(10) })
 		for at := 0; at < len(entries); {
 			n := 1 + rng.IntN(min(len(entries)-at, 10))

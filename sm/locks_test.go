@@ -31,7 +31,7 @@ func TestResultNeedsItsLock(t *testing.T) {
 		{0, " EXPIRE soon", 4999, false},
 		{0, " TICK", 5000, true},
 	} {
-		r := newForkRig(newReplica(t), "SET a 1", "SET soon 1 PX 10")
+		r := newScratchRig(newReplica(t), "SET a 1", "SET soon 1 PX 10")
 		f := r.prepare(scriptOf(countKeys))
 		r.now += c.later
 		r.propose(AppendCommand(nil, c.db, words(c.between)), nil)
@@ -39,7 +39,7 @@ func TestResultNeedsItsLock(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.crash(rand.New(rand.NewPCG(1, 1)))
-		_, undone := r.propose(f.Result, &Large{Fork: f})
+		_, undone := r.propose(f.Result, &Large{Run: f})
 		if counted := r.do("GET count") == "$1\r\n2\r\n"; undone != c.undone || counted == undone || r.m.Space().AnyLocked(r.now) {
 			t.Errorf("%+v: undone %v, counted %v", c, undone, counted)
 		}
@@ -47,13 +47,13 @@ func TestResultNeedsItsLock(t *testing.T) {
 }
 
 func TestLocksExcludeEachOther(t *testing.T) {
-	r := newForkRig(newReplica(t))
+	r := newScratchRig(newReplica(t))
 	for i, c := range []struct {
 		job     uint64
 		db      uint32
 		granted bool
 	}{{1, 0, true}, {1, 0, true}, {2, 0, false}, {2, 1, true}, {3, mvcc.AllDatabases, false}, {2, mvcc.AllDatabases, false}, {1, mvcc.AllDatabases, true}} {
-		if reply, _ := r.propose(AppendLock(nil, c.job, c.db), nil); (reply == ":1\r\n") != c.granted {
+		if reply, _ := r.propose(AppendLockDatabase(nil, c.job, c.db), nil); (reply == ":1\r\n") != c.granted {
 			t.Errorf("step %d, %+v: %q", i, c, reply)
 		}
 	}
@@ -61,9 +61,9 @@ func TestLocksExcludeEachOther(t *testing.T) {
 
 // No reader sees a key expire whose time to live a result may still extend. Other databases go on.
 func TestTimeStandsStillInLockedDatabase(t *testing.T) {
-	r := newForkRig(newReplica(t), "SET k v PX 10")
+	r := newScratchRig(newReplica(t), "SET k v PX 10")
 	r.propose(AppendCommand(nil, 1, words("SET k v PX 10")), nil)
-	r.propose(AppendLock(nil, 1, 0), nil)
+	r.propose(AppendLockDatabase(nil, 1, 0), nil)
 	check := func(when string, want [2]bool) {
 		t.Helper()
 		r.do(" TICK")
@@ -82,15 +82,15 @@ func TestTimeStandsStillInLockedDatabase(t *testing.T) {
 	}
 	r.now += 4000
 	check("locked", [2]bool{true, false})
-	r.propose(AppendHold(nil, 1, nil), nil)
+	r.propose(AppendLockKeys(nil, 1, nil), nil)
 	r.now += 4000
 	check("renewed", [2]bool{true, false})
 	r.now += 1000
 	check("when its job is lost", [2]bool{false, false})
 }
 
-// Each of these has the same reply and effect on a fork as in apply.
-func TestForkRunsWhatNeedsWholeDatabases(t *testing.T) {
+// Each of these has the same reply and effect on a scratch store as in apply.
+func TestScratchRunsWhatNeedsWholeDatabases(t *testing.T) {
 	fill := []string{
 		"MSET" + numbered(3000, "k%d v"), "HSET h a 1", "HPEXPIRE h 1 FIELDS 1 a", "SET gone 1 PX 1", "SET long " + strings.Repeat("x", 600_000),
 		"SADD s" + numbered(5000, "m%d"), "XADD x 1 f v", "LEASE GRANT 9000 ID 7", "SET leased 1 LEASE 7", "COPY s s DB 2",
@@ -111,24 +111,24 @@ func TestForkRunsWhatNeedsWholeDatabases(t *testing.T) {
 		"redis.call('RENAME','long','longer') for i=1,9 do redis.call('SADD','tmp',i) redis.call('SUNIONSTORE','tmp','s') end",
 		"redis.pcall('RENAME','gone','k') redis.call('INCR','n') redis.pcall('RENAME','h','k') return redis.call('INCR','n')",
 	} {
-		want, got := newForkRig(newReplica(t), fill...), newForkRig(newReplica(t), fill...)
-		want.now, got.now, want.said, got.said = 1005, 1005, "", ""
+		want, got := newScratchRig(newReplica(t), fill...), newScratchRig(newReplica(t), fill...)
+		want.now, got.now, want.messages, got.messages = 1005, 1005, "", ""
 		wantBefore, gotBefore := want.m.Space().Store.Revision(), got.m.Space().Store.Revision()
 		reply, _ := want.propose(scriptOf(script), nil)
-		other := got.beside(scriptOf(script), false)
+		other := got.runInBackground(scriptOf(script), false)
 		for _, look := range []string{"SCARD s", "SCARD t", "XLEN x", "BITCOUNT long", "STRLEN longer", "SCARD tmp"} {
 			reply, other = reply+want.do(look), other+got.do(look)
 		}
-		reply, other = reply+want.said+want.versions(wantBefore), other+got.said+got.versions(gotBefore)
-		if other != reply || got.forks != 1 || got.draftsLeft() > 0 {
-			t.Errorf("%s: %d forks (%v), %d drafts left; %s", script, got.forks, got.refusal, got.draftsLeft(), differs(other, reply))
+		reply, other = reply+want.messages+want.versions(wantBefore), other+got.messages+got.versions(gotBefore)
+		if other != reply || got.runs != 1 || got.stagedKeysLeft() > 0 {
+			t.Errorf("%s: %d forks (%v), %d drafts left; %s", script, got.runs, got.refusal, got.stagedKeysLeft(), differs(other, reply))
 		}
 	}
 }
 
-// A fork frees what its request has only read, and the collections that it has replaced.
-func TestForkMemoryStaysLow(t *testing.T) {
-	r := newForkRig(newReplica(t), "SADD s"+numbered(1000, "%01000d"))
+// A scratch store frees what its request has only read, and the collections that it has replaced.
+func TestScratchMemoryStaysLow(t *testing.T) {
+	r := newScratchRig(newReplica(t), "SADD s"+numbered(1000, "%01000d"))
 	r.propose(scriptOf("for i=1,1200 do redis.call('SET',i,('x'):rep(5e4)) end"), nil)
 	for _, script := range []string{
 		"local n=0 for _,k in ipairs(redis.call('KEYS','[0-9]*')) do n=n+redis.call('STRLEN',k) end redis.call('SET','n',n)",
@@ -136,7 +136,7 @@ func TestForkMemoryStaysLow(t *testing.T) {
 	} {
 		peak := int64(0)
 		r.checks = func(u keyspace.Usage) error { peak = max(peak, u.Bytes); return nil }
-		if r.beside(scriptOf(script), false); peak == 0 || peak > 30<<20 || r.refusal != nil {
+		if r.runInBackground(scriptOf(script), false); peak == 0 || peak > 30<<20 || r.refusal != nil {
 			t.Errorf("%s: %d MB on its fork, error %v", script, peak>>20, r.refusal)
 		}
 	}
@@ -145,9 +145,9 @@ func TestForkMemoryStaysLow(t *testing.T) {
 	}
 }
 
-// The Monitor can end a script, a long command and a long block, and nothing of them stays.
-func TestMonitorAbortsFork(t *testing.T) {
-	r, stop := newForkRig(newReplica(t), "RPUSH l"+numbered(5000, "%d")), errors.New("stop")
+// The Monitor can abort a script, a long command and a long MULTI block, and they leave no effect.
+func TestMonitorAbortsScratchRun(t *testing.T) {
+	r, stop := newScratchRig(newReplica(t), "RPUSH l"+numbered(5000, "%d")), errors.New("stop")
 	r.checks = func(keyspace.Usage) error { return stop }
 	before := r.m.Space().Store.Revision()
 	for _, request := range [][]byte{
@@ -166,8 +166,8 @@ func TestRemovalHasNoLimits(t *testing.T) {
 	fill := []string{
 		"ZADD z" + numbered(5000, "%[1]d m%[1]d"), "RPUSH l" + strings.Repeat(" a b", 2500), "SADD s" + numbered(5000, "m%d"), "MSET" + numbered(5000, "k%d v"),
 	}
-	want, got := newForkRig(newReplica(t), fill...), newForkRig(newReplica(t), fill...)
-	got.do(" CONFIG " + keyspace.MemoryOf(1) + " 1000000")
+	want, got := newScratchRig(newReplica(t), fill...), newScratchRig(newReplica(t), fill...)
+	got.do(" CONFIG " + keyspace.MemberMemoryDirective(1) + " 1000000")
 	announced := 0
 	got.m.o.OnCommit = func(changes []mvcc.Change, _ *LocalOp) { announced = max(announced, len(changes)) }
 	for _, line := range []string{

@@ -14,12 +14,12 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// longReads are commands that walk over all there is.
+// longReads are commands that walk over a whole collection.
 var longReads = []string{"LRANGE l 0 -1", "SMEMBERS s", "HGETALL h", "ZRANGE z 0 -1 WITHSCORES", "SUNION s s", "SORT_RO s ALPHA",
 	"SORT_RO l BY w_* ALPHA LIMIT 0 10", "ZUNION 2 z s", "DUMP h", "LPOS l nothing",
 	"SRANDMEMBER s -100000", "HRANDFIELD h -100000 WITHVALUES", "ZRANDMEMBER z -100000 WITHSCORES", "GEORADIUS_RO z 0 0 30000 km ASC"}
 
-// longReader is a replica with a collection of each type, and the revision before one element of each went.
+// longReader returns a replica with a collection of each type, and the revision before one element of each was removed.
 func longReader(t testing.TB, elements int) (r *replicaRig, before uint64) {
 	r = newReplica(t)
 	index, number := uint64(1), uint64(0)
@@ -49,36 +49,36 @@ func longReader(t testing.TB, elements int) (r *replicaRig, before uint64) {
 
 // TestLongReadsPause: a goroutine that waits for the lock gets it while a long read goes on.
 func TestLongReadsPause(t *testing.T) {
-	const elements, least, readsMax = 20_000, 5, 2000
+	const elements, lo, readsMax = 20_000, 5, 2000
 	r, before := longReader(t, elements)
 	for _, line := range longReads {
 		for _, mode := range []string{"pauses", "past"} {
 			var done atomic.Bool
 			var ended sync.WaitGroup
-			turns := 0
+			acquisitions := 0
 			ended.Go(func() {
 				store := r.m.Space().Store
 				for !done.Load() {
 					store.Lock()
-					turns++
+					acquisitions++
 					store.Unlock()
 				}
 			})
 			during := 0
-			for reads := 0; during < least && reads < readsMax; reads++ { // the writer may not be running just then
-				during += r.longRead(t, mode, before, strings.Fields(line), &turns)
+			for reads := 0; during < lo && reads < readsMax; reads++ { // the writer may not be running just then
+				during += r.longRead(t, mode, before, strings.Fields(line), &acquisitions)
 			}
 			done.Store(true)
 			ended.Wait()
-			if during < least {
-				t.Errorf("%s, %s: the applier had %d turns meanwhile, want %d", line, mode, during, least)
+			if during < lo {
+				t.Errorf("%s, %s: the applier had %d turns meanwhile, want %d", line, mode, during, lo)
 			}
 		}
 	}
 }
 
-// TestPastGoesWhileItIsRead: a read whose revision is compacted before it is done says so, and not that there is nothing.
-func TestPastGoesWhileItIsRead(t *testing.T) {
+// TestCompactionDuringRead checks that a read whose revision is compacted meanwhile returns an error, and not an empty result.
+func TestCompactionDuringRead(t *testing.T) {
 	for _, line := range []string{"LRANGE l 0 -1", "KEYS *", "SCAN 0 MATCH z*", "DUMP h", "SORT_RO l BY w_* ALPHA", "SORT_RO l BY nosort GET w_*"} {
 		r, before := longReader(t, 3000)
 		store := r.m.Space().Store
@@ -88,7 +88,7 @@ func TestPastGoesWhileItIsRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		view.Pauses = true
+		view.MayPause = true
 		ended.Go(func() { // in the first pause
 			store.Lock()
 			b := store.Begin()
@@ -119,8 +119,7 @@ func TestPastGoesWhileItIsRead(t *testing.T) {
 	}
 }
 
-// BenchmarkLongRead reads collections of a million elements, and tells for how long at most the applier waited for the
-// lock meanwhile: with pauses, as the server's pool reads, and without.
+// BenchmarkLongRead reads collections of a million elements, and reports the longest time that apply waited for the lock meanwhile: with pauses, as the server's pool reads, and without.
 func BenchmarkLongRead(b *testing.B) {
 	r, before := longReader(b, 1_000_000)
 	for _, line := range longReads {
@@ -153,11 +152,11 @@ func BenchmarkLongRead(b *testing.B) {
 	}
 }
 
-// longRead runs a command, and returns how far turns, which the lock guards, came from its begin to its end.
-func (r *replicaRig) longRead(b testing.TB, mode string, before uint64, args []string, turns *int) int {
+// longRead runs a command, and returns by how much acquisitions, which the lock guards, has grown during it.
+func (r *replicaRig) longRead(b testing.TB, mode string, before uint64, args []string, acquisitions *int) int {
 	r.m.RLock()
 	defer r.m.RUnlock()
-	began := *turns
+	began := *acquisitions
 	view := r.m.View(0, 1, true)
 	if mode == "past" {
 		var err error
@@ -165,7 +164,7 @@ func (r *replicaRig) longRead(b testing.TB, mode string, before uint64, args []s
 			b.Fatal(err)
 		}
 	}
-	view.Pauses = mode != "whole"
+	view.MayPause = mode != "whole"
 	defer view.Release()
 	var call command.ReadCall
 	call.Reset(op{args: args}.bytes(), &view, resp.RESP2)
@@ -177,22 +176,22 @@ func (r *replicaRig) longRead(b testing.TB, mode string, before uint64, args []s
 	if v.IsError() {
 		b.Fatal(string(v.Text()))
 	}
-	during := *turns - began // encoding is apart anyway
-	view.Apart(func() { v.Append(nil, resp.RESP2) })
+	during := *acquisitions - began // encoding happens outside the lock anyway
+	view.UnlockedIfPinned(func() { v.Append(nil, resp.RESP2) })
 	return during
 }
 
-// TestRidersLeaveTurns: readers need not wait for all the reads that ride behind one write.
-func TestRidersLeaveTurns(t *testing.T) {
+// TestInlineReadsYieldLock checks that readers need not wait for all the inline reads after one write.
+func TestInlineReadsYieldLock(t *testing.T) {
 	const triesMax = 50
-	r, seen := besideReader(t)
+	r, seen := newRigWithReader(t)
 	tries := 0
 	for during := int64(0); during == 0 && tries < triesMax; tries++ { // the reader may not be running just then
 		*seen = nil
 		var b batch
 		b.command("PUT a 1")
 		for range 100 * lockRequestsMax {
-			r.ride(&b, "TURNS")
+			r.addInlineRead(&b, "TURNS")
 		}
 		r.run(&b)
 		during = (*seen)[len(*seen)-1] - (*seen)[0]

@@ -28,5 +28,5 @@ func (l *Lookups) Add(n keyspace.Lookups) {
 	}
 }
 
-// looked counts the lookups of a read.
-func (m *Machine) looked(v *keyspace.View) { m.Lookups.Add(v.TakeLookups()) }
+// countLookups counts the lookups of a read.
+func (m *Machine) countLookups(v *keyspace.View) { m.Lookups.Add(v.TakeLookups()) }

@@ -49,12 +49,12 @@ func TestCommands(t *testing.T) {
 func TestRepliesAreAsIfRunInOrder(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	var b batch
-	r.ride(&b, "SHOW a")
+	r.addInlineRead(&b, "SHOW a")
 	b.command("PUT a 1")
-	r.ride(&b, "SHOW a")
-	b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpReply, Ready: [][]byte{[]byte("+PONG\r\n")}})
+	r.addInlineRead(&b, "SHOW a")
+	b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpReply, ReadyReplies: [][]byte{[]byte("+PONG\r\n")}})
 	b.command("PUT a 2").command("SHOW a").command("DROP a").command("DROP a")
-	r.ride(&b, "SHOW a")
+	r.addInlineRead(&b, "SHOW a")
 	got := strings.Join(r.run(&b), " ")
 	r.expect(got, "_| +OK| $1|1| +PONG| +OK| $1|2| :1| :0| _|")
 	var revs []uint64
@@ -64,30 +64,29 @@ func TestRepliesAreAsIfRunInOrder(t *testing.T) {
 	r.expect(fmt.Sprint(revs), "[0 1 0 0 2 0 3 0 0]")
 }
 
-// TestReadsThatAreLate: a batch makes so many bytes for the reads in it and no more. The rest sees its place when it runs: neither what
-// later writes made of it, nor what ended later.
-func TestReadsThatAreLate(t *testing.T) {
+// TestDeferredReads checks that a batch builds a limited number of bytes for its inline reads. The other reads see their position when they run: neither later writes, nor later expiry.
+func TestDeferredReads(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	var b batch
-	b.command("PUT big " + strings.Repeat("x", ridersBytesMax)).command("PUT a 1").command("PUT soon 1 50")
-	r.ride(&b, "SHOW a")
-	r.ride(&b, "SHOW big")
-	r.ride(&b, "SHOW a")
-	r.ride(&b, "SHOW soon")
+	b.command("PUT big " + strings.Repeat("x", inlineReplyBytesMax)).command("PUT a 1").command("PUT soon 1 50")
+	r.addInlineRead(&b, "SHOW a")
+	r.addInlineRead(&b, "SHOW big")
+	r.addInlineRead(&b, "SHOW a")
+	r.addInlineRead(&b, "SHOW soon")
 	b.command("PUT a 2")
-	r.ride(&b, "SHOWN 1 a")
+	r.addInlineRead(&b, "SHOWN 1 a")
 	r.run(&b)
 	r.now += 100
 	r.do("PUT a 3")
 	var got []string
 	for i := range b.local.Ops {
 		op := &b.local.Ops[i]
-		if op.Late == nil {
+		if op.Deferred == nil {
 			got = append(got, "now")
 			continue
 		}
 		r.m.RLock()
-		view, err := r.m.Behind(op.DB, op.Late.Place)
+		view, err := r.m.AtPosition(op.DB, op.Deferred.Position)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,13 +132,13 @@ func TestMultiSelectsDatabases(t *testing.T) {
 	r.expect(r.run(b)[0], "*3|+OK|$-1|$1|3|")
 }
 
-// No replies wanted, same state: that is all another replica does differently.
+// A replica that builds no replies reaches the same state.
 func TestReplicasWithoutReplies(t *testing.T) {
 	one, two := newRig(t, vfs.NewMem()), newRig(t, vfs.NewMem())
 	for i := range 20 {
 		var b batch
 		b.command("COUNT a").command("SHOW a").command("BREAK a x").command(fmt.Sprint("PUT k", i, " v 100")).command("FAIL b").command("BREAKREAD")
-		b.add(AppendMulti(b.body, nil, []Op{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {Raw: []byte("+OK\r\n")}}), LocalOp{Ready: [][]byte{[]byte("+OK\r\n")}})
+		b.add(AppendMulti(b.body, nil, []Op{{Args: words("SHOW a")}, {Args: words("COUNT b")}, {Raw: []byte("+OK\r\n")}}), LocalOp{ReadyReplies: [][]byte{[]byte("+OK\r\n")}})
 		one.now, two.now = one.now+60, two.now+60
 		h := two.header(b.count)
 		h.Seed = uint64(i)
@@ -179,8 +178,8 @@ func TestUnreadableDiskStops(t *testing.T) {
 	r.m.RUnlock()
 }
 
-// Readers beside Apply, Recover and Close see one state or the other, or that there is none.
-func TestReadersBeside(t *testing.T) {
+// Readers that run concurrently with Apply, Recover and Close see the old state, the new one, or none.
+func TestConcurrentReaders(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.do("PUT a 1")
 	r.do("PUT b 1")
@@ -259,9 +258,8 @@ func TestReceipts(t *testing.T) {
 	r.expect(send(2, 2), "5 [{2 2}]")
 }
 
-// TestTimeToLiveBehindOutage: a batch may not move log time as far as a long outage took. Time to live is counted from
-// when it was proposed, though log time jumps there only later; and never from before log time.
-func TestTimeToLiveBehindOutage(t *testing.T) {
+// TestTimeToLiveAfterOutage covers a long outage, across which one batch may not move log time. Time to live counts from the proposal, although log time gets there only later, and never from before log time.
+func TestTimeToLiveAfterOutage(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.expect(r.do(" CLOCK 1700000000000"), "+OK|")
 	r.now = 1700000060000
@@ -313,7 +311,7 @@ func TestDamagedEntryIsNamed(t *testing.T) {
 		"no argument":     SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestCommand, 0, 0}),
 		"tick in a MULTI": SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendMulti(nil, nil, []Op{{Args: words(" TICK")}})),
 		"many arguments":  SealBatch(nil, Header{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, []byte{requestCommand, 0, 0xff, 0xff, 0xff, 0xff, 0x0f}),
-		"incarnate":       {entryFormat, byte(semanticsLeast), entryIncarnate, 1, 2, 3},
+		"incarnate":       {entryFormat, byte(semanticsMin), entryIncarnate, 1, 2, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, vfs.NewMem())
@@ -336,7 +334,7 @@ func TestEntriesOutOfOrder(t *testing.T) {
 	}
 }
 
-// snapshot is the present state as bytes.
+// snapshot returns the current state as bytes.
 func (r *rig) snapshot() string {
 	r.t.Helper()
 	src, err := r.m.Prepare()
@@ -391,8 +389,8 @@ func TestRecover(t *testing.T) {
 	r.expect(r.do("SHOW b"), "$-1|")
 }
 
-// TestRecoverBesideWork: the log is cut, and values leave memory, by goroutines that know nothing of a snapshot which takes the place of their store.
-func TestRecoverBesideWork(t *testing.T) {
+// TestRecoverDuringMaintenance truncates the log and offloads values on goroutines that do not know that a snapshot replaces their store.
+func TestRecoverDuringMaintenance(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.do("PUT a 1")
 	snap := r.snapshot()
@@ -400,7 +398,7 @@ func TestRecoverBesideWork(t *testing.T) {
 	var work sync.WaitGroup
 	work.Go(func() {
 		for {
-			r.m.Cool(1, 1)
+			r.m.Offload(1, 1)
 			flushed, err := r.m.FlushAsync()
 			if err == nil {
 				select {
@@ -426,7 +424,7 @@ func TestRecoverBesideWork(t *testing.T) {
 	work.Wait()
 }
 
-// TestRecoverIsAwaited by what needs a state, such as a start.
+// TestRecoverIsAwaited checks that callers which need a state, such as startup, wait for Recover.
 func TestRecoverIsAwaited(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.do("PUT a 1")
@@ -434,7 +432,7 @@ func TestRecoverIsAwaited(t *testing.T) {
 	var once sync.Once
 	open := make(chan bool, 1)
 	r.o.Store.Run = func(n int, job func(i int)) {
-		if r.m.home.Load() == nil && r.m.index > 0 { // within Recover
+		if r.m.opened.Load() == nil && r.m.index > 0 { // within Recover
 			once.Do(func() {
 				go func() {
 					defer r.m.RUnlock()
@@ -467,7 +465,7 @@ func TestRecoverStops(t *testing.T) {
 	r.expect(r.do("SHOW a"), "$1|1|")
 }
 
-// What an interrupted Recover leaves is swept away; what is no leftover is refused.
+// Open removes what an interrupted Recover has left, and refuses anything else.
 func TestOpenDirectory(t *testing.T) {
 	fs := vfs.NewMem()
 	r := newRig(t, fs)

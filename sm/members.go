@@ -11,13 +11,10 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// MemberCommand is the internal command that says where a member of the group is reached: " MEMBER id raft client
-// name" with two addresses and a name for people, " MEMBER id" to forget one. The members are Raft's to say:
-// what is kept here may be of a node that is not one yet, or any more.
+// MemberCommand is the internal command that records the addresses of a member. " MEMBER id raft client name" sets two addresses and a display name, and " MEMBER id" removes them. Raft alone decides the membership: a node that is recorded here may not be a member yet, or any more.
 const MemberCommand = " MEMBER"
 
-// The m row of members is membersFormat, their number, and of each the id and three byte strings behind their
-// lengths: varints.
+// The meta row of members is membersFormat, the number of members, and for each the id and three length-prefixed byte strings. Numbers are varints.
 const (
 	membersName   = "members"
 	membersFormat = 1
@@ -27,12 +24,12 @@ const (
 	memberSizeMin = 4
 )
 
-// Member is where a node of the group is reached.
+// Member has the addresses of a node of the group.
 type Member struct {
 	Node   uint64
 	Raft   string // host:port for other members
 	Client string // host:port for clients
-	Name   string // for people; may be empty
+	Name   string // display name; may be empty
 }
 
 // Members returns the members in the log, in the order of their ids. Any goroutine may call it, and must not change the slice.
@@ -43,15 +40,15 @@ func (m *Machine) Members() []Member {
 	return nil
 }
 
-// useMembers makes list the Machine's, and calls Options.Members.
-func (m *Machine) useMembers(list []Member) {
+// setMembers replaces the Machine's members, and calls Options.OnMembers.
+func (m *Machine) setMembers(list []Member) {
 	m.members.Store(&list)
-	if m.o.Members != nil {
-		m.o.Members(list)
+	if m.o.OnMembers != nil {
+		m.o.OnMembers(list)
 	}
 }
 
-// member is MemberCommand.
+// member executes MemberCommand.
 func (x *execution) member() resp.Value {
 	args := x.args[1:]
 	if len(args) != 1 && len(args) != 4 {
@@ -77,7 +74,7 @@ func (x *execution) member() resp.Value {
 		list = slices.Insert(list, at, Member{node, string(args[1]), string(args[2]), string(args[3])})
 	}
 	x.m.batch.SetMeta(membersName, appendMembers(nil, list))
-	x.m.useMembers(list)
+	x.m.setMembers(list)
 	return resp.OK()
 }
 
@@ -111,17 +108,17 @@ func decodeMembers(row []byte) ([]Member, error) {
 		}
 		list = append(list, m)
 	}
-	if d.bad || d.left() > 0 {
+	if d.bad || d.remaining() > 0 {
 		return nil, fmt.Errorf("sm: damaged row of members: % x", row)
 	}
 	return list, nil
 }
 
-// Seed returns the key of the order of SCAN, which is the same on all members. A node that joins needs it to make its store: see mvcc.Options.
+// Seed returns the hash seed that determines the order of SCAN, which is the same on all members. A joining node needs it to create its store: see mvcc.Options.
 func (m *Machine) Seed() (seed uint64, ok bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	h := m.home.Load()
+	h := m.opened.Load()
 	if h == nil {
 		return 0, false
 	}

@@ -8,12 +8,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestMembersTravel sets, moves and forgets members; the rows survive a restart and a snapshot, and each change
-// is told of.
+// TestMembersTravel adds, moves and removes members. The rows survive a restart and a snapshot, and each change is reported.
 func TestMembersTravel(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
-	told := 0
-	r.m.o.Members = func([]Member) { told++ }
+	notified := 0
+	r.m.o.OnMembers = func([]Member) { notified++ }
 	r.expect(r.do(" MEMBER 9 10.0.0.1:17001 10.0.0.1:7001 "), "-ERR wrong number of arguments for ' member' command|")
 	r.expect(r.do(" MEMBER 9 10.0.0.1:17001 10.0.0.1:7001 a"), "+OK|")
 	r.expect(r.do(" MEMBER 7 10.0.0.2:17001 10.0.0.2:7001 b"), "+OK|")
@@ -24,8 +23,8 @@ func TestMembersTravel(t *testing.T) {
 	r.expect(r.do(" MEMBER x 1 2 3"), "-ERR invalid node id|")
 	r.expect(r.do(" MEMBER 5 x y "+strings.Repeat("z", memberTextMax+1)), "-ERR an address or name of a member is too long|")
 	want := "[{7 10.0.0.2:17001 10.0.0.2:7001 b} {9 10.0.0.3:17001 10.0.0.3:7001 a}]"
-	if got := fmt.Sprint(r.m.Members()); got != want || told != 6 {
-		t.Errorf("members = %s, told %d times; want %s, 6", got, told, want)
+	if got := fmt.Sprint(r.m.Members()); got != want || notified != 6 {
+		t.Errorf("members = %s, told %d times; want %s, 6", got, notified, want)
 	}
 	if err := r.m.Close(); err != nil {
 		t.Fatal(err)

@@ -8,18 +8,18 @@ import (
 	"strconv"
 )
 
-// world is the dumb model that judges: databases are maps, the past is copies of them.
+// world is the simple reference model: databases are maps, and the history is a list of copies of them.
 type world struct {
-	now   int64
-	rev   uint64
-	dbs   dbs
-	past  []dbs // by revision
-	moved bool  // the present request changed something
+	now     int64
+	rev     uint64
+	dbs     dbs
+	history []dbs // by revision
+	changed bool  // the current request changed something
 }
 
-type dbs [worldDatabases]map[string]thing
+type dbs [worldDatabases]map[string]modelValue
 
-type thing struct {
+type modelValue struct {
 	value string
 	due   int64 // deadline, 0 for never
 }
@@ -41,9 +41,9 @@ type op struct {
 func newWorld() *world {
 	w := &world{}
 	for i := range w.dbs {
-		w.dbs[i] = map[string]thing{}
+		w.dbs[i] = map[string]modelValue{}
 	}
-	w.past = []dbs{w.dbs.copy()}
+	w.history = []dbs{w.dbs.copy()}
 	return w
 }
 
@@ -56,48 +56,48 @@ func (d dbs) copy() dbs {
 
 // run returns the replies of the request's ops and the revision it took, 0 for none.
 func (w *world) run(r request) (replies []string, rev uint64) {
-	w.now, w.moved = r.now, false
+	w.now, w.changed = r.now, false
 	for _, o := range r.ops {
-		saved, moved := w.dbs.copy(), w.moved
+		saved, moved := w.dbs.copy(), w.changed
 		reply := w.op(o)
 		if reply[0] == '-' {
-			w.dbs, w.moved = saved, moved
+			w.dbs, w.changed = saved, moved
 		}
 		replies = append(replies, reply)
 	}
-	if w.moved {
+	if w.changed {
 		w.rev++
-		w.past = append(w.past, w.dbs.copy())
+		w.history = append(w.history, w.dbs.copy())
 		rev = w.rev
 	}
 	return replies, rev
 }
 
-// look finds a live key; one past its deadline is ended.
-func (w *world) look(db uint32, key string) (thing, bool) {
+// look finds a live key, and deletes one whose deadline has passed.
+func (w *world) look(db uint32, key string) (modelValue, bool) {
 	t, ok := w.dbs[db][key]
 	if ok && t.due != 0 && t.due <= w.now {
 		w.drop(db, key)
-		return thing{}, false
+		return modelValue{}, false
 	}
 	return t, ok
 }
 
 func (w *world) drop(db uint32, key string) {
 	delete(w.dbs[db], key)
-	w.moved = true
+	w.changed = true
 }
 
-func (w *world) put(db uint32, key string, t thing) {
+func (w *world) put(db uint32, key string, t modelValue) {
 	w.dbs[db][key] = t
-	w.moved = true
+	w.changed = true
 }
 
 func (w *world) op(o op) string {
 	key := o.args[min(1, len(o.args)-1)]
 	switch o.args[0] {
 	case "SET":
-		t := thing{value: o.args[2]}
+		t := modelValue{value: o.args[2]}
 		if len(o.args) > 3 {
 			t.due = w.now + number(o.args[4])
 		}
@@ -114,20 +114,20 @@ func (w *world) op(o op) string {
 		return "+OK|"
 	case "FLUSHDB":
 		if len(w.dbs[o.db]) > 0 {
-			w.dbs[o.db], w.moved = map[string]thing{}, true
+			w.dbs[o.db], w.changed = map[string]modelValue{}, true
 		}
 		return "+OK|"
 	case "SWAPDB":
 		a, b := number(o.args[1]), number(o.args[2])
 		if a != b {
-			w.dbs[a], w.dbs[b], w.moved = w.dbs[b], w.dbs[a], true
+			w.dbs[a], w.dbs[b], w.changed = w.dbs[b], w.dbs[a], true
 		}
 		return "+OK|"
 	}
 	return w.edit(o, key)
 }
 
-// edit is the commands that need the key's present value.
+// edit runs the commands that need the key's current value.
 func (w *world) edit(o op, key string) string {
 	t, ok := w.look(o.db, key)
 	switch o.args[0] {

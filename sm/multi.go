@@ -9,8 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// multi runs a MULTI block. If a guard is broken, none of its ops runs. An error of Redis is the
-// reply to its op, and the later ones run. A limit rolls back the whole block.
+// multi runs a MULTI block. If a guard fails, none of its ops runs. A Redis error becomes the reply to its op, and the later ops still run. An exceeded limit rolls back the whole block.
 func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 	from := 0 // where the reply begins
 	if op != nil {
@@ -22,7 +21,7 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 		if x.d.bad {
 			return errDamaged
 		}
-		holds = holds && (x.m.forked || tx.Holds(&g)) // a fork leaves the guards to its result
+		holds = holds && (x.m.onScratch || tx.Holds(&g)) // on a scratch store, the guards are checked when the result is applied
 	}
 	ops := x.d.count(opSizeMin)
 	if x.d.bad {
@@ -36,10 +35,10 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 		}
 	}
 	slot := 0
-	x.wrote, x.strings = false, 0
-	whole := tx.Since(keyspace.SemanticsOfRelease4) // earlier, a limit was the reply to an op too
-	tx.BeginBlock()
-	x.read.Budget.Reset(x.space.BlockSteps())
+	x.wrote, x.stringBytes = false, 0
+	atomicLimits := tx.Since(keyspace.SemanticsOfRelease4) // in earlier versions, a limit was also just the reply to its op
+	tx.BeginMulti()
+	x.read.Budget.Reset(x.space.MultiSteps())
 	for range ops {
 		kind := x.d.byte()
 		switch {
@@ -47,51 +46,50 @@ func (x *execution) multi(tx *keyspace.Tx, op *LocalOp) error {
 			return errDamaged
 		case kind == opSlot:
 			if holds && op != nil {
-				x.slot(op, slot)
+				x.appendReadyReply(op, slot)
 			}
 			slot++
 		case kind == opCommand:
-			if err := x.queued(tx, op, holds && !(whole && x.limit != nil)); err != nil {
+			if err := x.runQueued(tx, op, holds && !(atomicLimits && x.writeLimitErr != nil)); err != nil {
 				return err
 			}
 		default:
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
-		if op != nil && (len(x.local.Out)-from >= pieceBytes || x.gap != nil) {
-			x.piece(op, from)
+		if op != nil && (len(x.local.Out)-from >= pieceBytes || x.deferredRead != nil) {
+			x.flushReplyPiece(op, from)
 		}
 	}
-	limit := x.limit
-	if limit == nil && !x.wrote { // to discard the reply is all there is to do, so other members need not know
-		limit = x.readLimit
+	limit := x.writeLimitErr
+	if limit == nil && !x.wrote { // only the reply has to be discarded, so other members need not know
+		limit = x.readLimitErr
 	}
-	if whole && limit != nil {
-		if x.undo(tx, op, from); op != nil {
+	if atomicLimits && limit != nil {
+		if x.rollBackRequest(tx, op, from); op != nil {
 			x.local.Out = command.ExecAbort(command.ErrorReply(limit)).Append(x.local.Out, op.Proto)
 		}
 	}
 	return nil
 }
 
-// undo rolls back the present request, and discards its reply, which begins at from.
-func (x *execution) undo(tx *keyspace.Tx, op *LocalOp, from int) {
-	tx.Forget()
+// rollBackRequest rolls back the current request, and discards its reply, which begins at from.
+func (x *execution) rollBackRequest(tx *keyspace.Tx, op *LocalOp, from int) {
+	tx.DiscardAttempt()
 	if op != nil {
-		op.DropKept()
-		x.local.Out, op.Long, op.Told = x.local.Out[:from], nil, 0
+		op.Unpin()
+		x.local.Out, op.LongReply, op.NotifiedChanges = x.local.Out[:from], nil, 0
 	}
 }
 
-// piece moves the reply so far, which begins at from, out of Out, since Out would copy it each time it grows. If the transaction has written nothing yet,
-// readers get the store's lock meanwhile.
-func (x *execution) piece(op *LocalOp, from int) {
-	if op.Long == nil {
-		op.Long = &LongReply{Reads: map[int]*LocalOp{}}
+// flushReplyPiece moves the reply so far, which begins at from, out of Out, since Out would copy it each time it grows. If the transaction has written nothing yet, it briefly releases the store's lock for readers.
+func (x *execution) flushReplyPiece(op *LocalOp, from int) {
+	if op.LongReply == nil {
+		op.LongReply = &LongReply{Reads: map[int]*LocalOp{}}
 	}
-	if x.gap != nil {
-		op.Long.Reads[len(op.Long.Pieces)], x.gap = x.gap, nil
+	if x.deferredRead != nil {
+		op.LongReply.Reads[len(op.LongReply.Pieces)], x.deferredRead = x.deferredRead, nil
 	}
-	op.Long.Pieces = append(op.Long.Pieces, slices.Clone(x.local.Out[from:]))
+	op.LongReply.Pieces = append(op.LongReply.Pieces, slices.Clone(x.local.Out[from:]))
 	x.local.Out = x.local.Out[:from]
 	if !x.wrote {
 		x.unlock()
@@ -99,14 +97,14 @@ func (x *execution) piece(op *LocalOp, from int) {
 	}
 }
 
-// queued runs the next op of a MULTI block, or skips it.
-func (x *execution) queued(tx *keyspace.Tx, op *LocalOp, run bool) error {
+// runQueued runs the next op of a MULTI block, or skips it.
+func (x *execution) runQueued(tx *keyspace.Tx, op *LocalOp, run bool) error {
 	var db uint32
 	db, x.args = x.d.command(x.args[:0])
 	if x.d.bad {
 		return errDamaged
 	}
-	if !run || tx.TooLarge() {
+	if !run || tx.AttemptTooLarge() {
 		return nil
 	}
 	tx.Select(db)
@@ -116,14 +114,14 @@ func (x *execution) queued(tx *keyspace.Tx, op *LocalOp, run bool) error {
 	}
 	before := len(x.local.Out)
 	x.local.Out = v.Append(x.local.Out, op.Proto)
-	x.replied += len(x.local.Out) - before
+	x.replyBytes += len(x.local.Out) - before
 	return nil
 }
 
-// slot appends a reply that the server has made.
-func (x *execution) slot(op *LocalOp, i int) {
-	if i >= len(op.Ready) {
-		panic(fmt.Sprintf("sm: a MULTI block of batch %d has more slots than the %d replies it came with", x.h.Number, len(op.Ready)))
+// appendReadyReply appends a reply that the server has built.
+func (x *execution) appendReadyReply(op *LocalOp, i int) {
+	if i >= len(op.ReadyReplies) {
+		panic(fmt.Sprintf("sm: a MULTI block of batch %d has more slots than the %d replies it came with", x.h.Number, len(op.ReadyReplies)))
 	}
-	x.local.Out = append(x.local.Out, op.Ready[i]...)
+	x.local.Out = append(x.local.Out, op.ReadyReplies[i]...)
 }

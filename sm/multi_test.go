@@ -13,15 +13,14 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// besideReader is a rig beside which somebody reads again and again, until the test ends, and has a command TURNS. seen is how often he had read at each of
-// these.
-func besideReader(t *testing.T) (r *rig, seen *[]int64) {
+// newRigWithReader returns a rig with a concurrent reader that runs until the test ends, and with a command TURNS. seen records the number of reads so far at each such command.
+func newRigWithReader(t *testing.T) (r *rig, seen *[]int64) {
 	t.Helper()
-	var turns atomic.Int64
+	var readCount atomic.Int64
 	seen = new([]int64)
 	r = newRig(t, vfs.NewMem())
 	r.o.Table = command.NewTable(append(testCommands(), command.Spec{Name: "TURNS", Arity: command.Exactly(1), Read: func(*command.ReadCall) (resp.Value, error) {
-		*seen = append(*seen, turns.Load())
+		*seen = append(*seen, readCount.Load())
 		return resp.OK(), nil
 	}}))
 	r.reopen()
@@ -30,7 +29,7 @@ func besideReader(t *testing.T) (r *rig, seen *[]int64) {
 	ended.Go(func() {
 		for !done.Load() {
 			r.m.RLock()
-			turns.Add(1)
+			readCount.Add(1)
 			r.m.RUnlock()
 		}
 	})
@@ -41,10 +40,10 @@ func besideReader(t *testing.T) (r *rig, seen *[]int64) {
 	return r, seen
 }
 
-// TestLongTransaction: its reply is made in pieces, and while it has only read, readers get their turns.
+// TestLongTransaction checks that the reply is built in pieces, and that readers get the lock while the transaction has only read.
 func TestLongTransaction(t *testing.T) {
 	const reads, triesMax = 20, 50
-	r, seen := besideReader(t)
+	r, seen := newRigWithReader(t)
 	big := strings.Repeat("x", pieceBytes)
 	r.do("PUT big " + big)
 
@@ -57,7 +56,7 @@ func TestLongTransaction(t *testing.T) {
 		var b batch
 		b.add(AppendMulti(nil, nil, append(ops, Op{Args: words("TURNS")})), LocalOp{})
 		r.run(&b)
-		got := string(bytes.Join(b.local.Ops[0].Long.Pieces, nil)) + string(b.local.Out)
+		got := string(bytes.Join(b.local.Ops[0].LongReply.Pieces, nil)) + string(b.local.Out)
 		if want := "*23\r\n+OK\r\n+OK\r\n" + strings.Repeat("$1048576\r\n"+big+"\r\n", reads) + "+OK\r\n"; got != want {
 			t.Fatalf("%s: a reply of %d bytes, %.40q, want %d", first, len(got), got, len(want))
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// keep is a script without a language: KEEP key proto command runs the command and stores its reply, and how many steps it took.
+// keep simulates a script: KEEP key proto command runs the command and stores its reply, and how many steps it took.
 func keep() []command.Spec {
 	return []command.Spec{{Name: "KEEP", Arity: command.AtLeast(4), Write: func(c *command.WriteCall) (resp.Value, error) {
 		proto := resp.RESP2
@@ -27,8 +27,8 @@ func keep() []command.Spec {
 	}}}
 }
 
-// keptCommands are those that a script may call, each with the words that it begins with.
-func keptCommands() (specs []*command.Spec, names [][]string) {
+// scriptableCommands are those that a script may call, each with the words that it begins with.
+func scriptableCommands() (specs []*command.Spec, names [][]string) {
 	add := func(s *command.Spec, name ...string) {
 		if !s.IsSession() && s.Flags&(command.NoScript|command.Internal) == 0 {
 			specs, names = append(specs, s), append(names, name)
@@ -45,7 +45,7 @@ func keptCommands() (specs []*command.Spec, names [][]string) {
 
 // keepLog adds to a log n commands whose replies are stored, with arguments by their syntax.
 func keepLog(g *grammar, log []request, n int) []request {
-	specs, names := keptCommands()
+	specs, names := scriptableCommands()
 	for range n {
 		at := g.rng.IntN(len(log))
 		i := g.rng.IntN(len(specs))
@@ -60,8 +60,7 @@ func keepLog(g *grammar, log []request, n int) []request {
 	return log
 }
 
-// TestLawReplies: what a script reads it may store, so all replies that it can see are the same on every replica, whatever that has been through: here
-// one that has clients, one that was started again at many places, and one that came by a snapshot; the last two have values on disk.
+// TestLawReplies checks that all replies that a script can see are the same on every replica, since a script may store them. It compares a replica that has clients, one that was restarted many times, and one that received a snapshot; the last two have cold values.
 func TestLawReplies(t *testing.T) {
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
 		log = keepLog(newGrammar(t, rng), log, 1000)
@@ -73,18 +72,18 @@ func TestLawReplies(t *testing.T) {
 			}
 			plain.apply([]entry{e})
 		}
-		crashed, late := newReplicaOf(t, program{commands: keep()}), newReplicaOf(t, program{commands: keep()})
-		for _, r := range []*replicaRig{crashed, late} {
-			r.chance = rand.New(rand.NewPCG(rng.Uint64(), 9))
+		crashed, fromSnapshot := newReplicaOf(t, program{commands: keep()}), newReplicaOf(t, program{commands: keep()})
+		for _, r := range []*replicaRig{crashed, fromSnapshot} {
+			r.offloadRand = rand.New(rand.NewPCG(rng.Uint64(), 9))
 		}
 		handed := rng.IntN(len(entries))
 		for at, crashes := 0, 0; at < len(entries); {
 			n := 1 + rng.IntN(min(len(entries)-at, 10))
 			crashed.apply(entries[at : at+n])
 			at += n
-			if late.m.index == 0 && at > handed {
-				crashed.handTo(late)
-				late.apply(entries[at:])
+			if fromSnapshot.m.index == 0 && at > handed {
+				crashed.handTo(fromSnapshot)
+				fromSnapshot.apply(entries[at:])
 			}
 			switch n := rng.IntN(20); {
 			case n == 0:
@@ -96,16 +95,16 @@ func TestLawReplies(t *testing.T) {
 				crashes++
 			}
 		}
-		for _, r := range []*replicaRig{crashed, late} {
+		for _, r := range []*replicaRig{crashed, fromSnapshot} {
 			if got, want := r.summary(), plain.summary(); got != want {
-				t.Errorf("%s, want %s%s", got, want, firstKept(r, plain, log))
+				t.Errorf("%s, want %s%s", got, want, firstDifferingCommand(r, plain, log))
 			}
 		}
 	})
 }
 
-// firstKept tells which command answered differently.
-func firstKept(r, want *replicaRig, log []request) string {
+// firstDifferingCommand returns the first command whose reply differs.
+func firstDifferingCommand(r, want *replicaRig, log []request) string {
 	for db := range uint32(worldDatabases) {
 		for i := range 400 {
 			key := fmt.Sprint("kept", i)

@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// TestNestedWork: a command that a script calls counts for what it goes through, not for how large its keys are.
+// TestNestedWork checks that a command called by a script is charged for the elements that it visits, not for the size of its keys.
 func TestNestedWork(t *testing.T) {
 	const some, many, bytes = 100, 10_000, 1 << 20
 	r := scripted(t)
@@ -34,8 +34,8 @@ func TestNestedWork(t *testing.T) {
 		r.says(fmt.Sprint("XADD|stream|", i+1, "|f|v"), "...")
 	}
 	for _, c := range []struct {
-		least, most int
-		commands    string
+		minSteps, maxSteps int
+		commands           string
 	}{
 		{0, 1000, "GET short, BITCOUNT bits 0 9, BITPOS bits 0, GETBIT bits 9, SETBIT bits 9 1, GETRANGE bits 0 9, STRLEN bits, LRANGE list 5000 5009, LINDEX list 5000, LPOS list 5," +
 			"SINTERCARD 2 set few, SINTERCARD 2 set set LIMIT 1, ZINTERCARD 2 zset few, SISMEMBER set 5m, SRANDMEMBER set, SSCAN set 0 COUNT 5, ZCOUNT zset -inf +inf," +
@@ -59,8 +59,8 @@ func TestNestedWork(t *testing.T) {
 			if got := r.run(counted(line))[0]; got[0] == '-' {
 				t.Errorf("%s: %q", line, got)
 			}
-			if steps < c.least || steps > c.most {
-				t.Errorf("%.99s took %d steps, want %d to %d", line, steps, c.least, c.most)
+			if steps < c.minSteps || steps > c.maxSteps {
+				t.Errorf("%.99s took %d steps, want %d to %d", line, steps, c.minSteps, c.maxSteps)
 			}
 		}
 	}

@@ -9,18 +9,17 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// An entry names the client of its requests, so that users can see which client changed a key. The name stands in front of a client's first request, and not again
-// until another client follows:
+// An entry names the client of its requests, so that users can see which client changed a key. The name precedes a client's first request, and applies until the next name:
 //
 //	client "deploy-bot", SET a 1, SET b 2, client "web", SET c 3
 //
-// The state keeps it for each revision, with the node and the second: see keyspace.Origin. Entries of before keyspace.SemanticsOfOrigins have no names.
+// The state records it for each revision, with the node and the time in seconds: see keyspace.Origin. Entries from before keyspace.SemanticsOfOrigins have no names.
 
-// These names stand for changes that no client asked for. They have a space, which names of clients and users do not have.
+// These names stand for changes that no client requested. They contain a space, which names of clients and users cannot.
 const (
-	originExpiry   = "server: expiry"
-	originEviction = "server: eviction"
-	originFollows  = "server: following "
+	originExpiry      = "server: expiry"
+	originEviction    = "server: eviction"
+	originReplication = "server: following "
 
 	// OriginImport is for the data that a new server finds in its directory.
 	OriginImport = "server: import"
@@ -32,8 +31,8 @@ func AppendClient(dst []byte, name string) []byte {
 	return append(dst, name...)
 }
 
-// Credit appends a client's name to the body of l's batch, if the last name there is another one.
-func (l *Local) Credit(body []byte, client string) []byte {
+// SwitchClient appends a client's name to the body of l's batch, unless it is already the last name there.
+func (l *Local) SwitchClient(body []byte, client string) []byte {
 	if l.client == client {
 		return body
 	}
@@ -41,10 +40,10 @@ func (l *Local) Credit(body []byte, client string) []byte {
 	return AppendClient(body, client)
 }
 
-// Credited says that the body of l's batch has a client's name already.
-func (l *Local) Credited(client string) { l.client = client }
+// SetClient records that the body of l's batch already has a client's name.
+func (l *Local) SetClient(client string) { l.client = client }
 
-// kind reads the kind of the next request, and the name in front of it; nil if there is none.
+// kind reads the kind of the next request, and the client name that precedes it; nil if there is none.
 func (d *decoder) kind() (kind byte, client []byte) {
 	for kind = d.byte(); kind == requestClient; kind = d.byte() {
 		client = d.bytes()
@@ -52,7 +51,7 @@ func (d *decoder) kind() (kind byte, client []byte) {
 	return kind, client
 }
 
-// nameOf is what people call a node: its name, or else its address for clients.
+// nameOf returns the display name of a node: its name, or else its client address.
 func (m *Machine) nameOf(node uint64) string {
 	list := m.Members()
 	at, known := slices.BinarySearchFunc(list, node, func(m Member, node uint64) int { return cmp.Compare(m.Node, node) })
@@ -62,26 +61,26 @@ func (m *Machine) nameOf(node uint64) string {
 	return cmp.Or(list[at].Name, list[at].Client)
 }
 
-// origin returns the name for the changes of the present request.
+// origin returns the name to which the changes of the current request are attributed.
 func (x *execution) origin() []byte {
 	switch {
-	case x.kind == requestFollowed:
-		x.own = append(append(x.own[:0], originFollows...), x.m.follow.Source...)
+	case x.kind == requestFromSource:
+		x.originBuf = append(append(x.originBuf[:0], originReplication...), x.m.source.Address...)
 	case x.kind == requestCommand && x.args[0][0] == ' ':
 		switch string(x.args[0]) {
 		case command.ExpireKeys, command.ExpireFields, command.RevokeDue:
-			x.own = append(x.own[:0], originExpiry...)
+			x.originBuf = append(x.originBuf[:0], originExpiry...)
 		case command.EvictKeys:
-			x.own = append(x.own[:0], originEviction...)
+			x.originBuf = append(x.originBuf[:0], originEviction...)
 		case SlotsCommand, SweepCommand:
-			x.own = append(x.own[:0], keyspace.OriginMove...)
+			x.originBuf = append(x.originBuf[:0], keyspace.OriginMove...)
 		case FollowCommand:
-			x.own = append(append(x.own[:0], originFollows...), x.m.follow.Source...)
+			x.originBuf = append(append(x.originBuf[:0], originReplication...), x.m.source.Address...)
 		default: // a script of a client
 			return x.client
 		}
 	default:
 		return x.client
 	}
-	return x.own
+	return x.originBuf
 }

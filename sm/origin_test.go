@@ -12,7 +12,7 @@ import (
 
 // by appends a command of a client.
 func (b *batch) by(client, line string) *batch {
-	b.body = b.local.Credit(b.body, client)
+	b.body = b.local.SwitchClient(b.body, client)
 	return b.command(line)
 }
 
@@ -22,8 +22,7 @@ func (r *rig) origin(revision uint64) keyspace.Origin {
 	return origins.At(revision)
 }
 
-// TestOrigins: a revision keeps its client, node and second, whatever becomes of the machine. Requests that change nothing take none, and where an entry names
-// no client there is none.
+// TestOrigins checks that a revision keeps its client, node and time across restarts and snapshots. Requests that change nothing get no origin, nor do those whose entry names no client.
 func TestOrigins(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	r.do("PUT k old")
@@ -34,7 +33,7 @@ func TestOrigins(t *testing.T) {
 	r.do("PUT k new")
 	r.now = 6000
 	b := (&batch{}).by("bot", "PUT a 4")
-	b.body = b.local.Credit(b.body, "web")
+	b.body = b.local.SwitchClient(b.body, "web")
 	b.add(AppendMulti(b.body, nil, []Op{{Args: words("PUT a 5")}, {Args: words("PUT b 5")}}), LocalOp{})
 	r.run(b)
 
@@ -85,7 +84,7 @@ func BenchmarkOrigins(b *testing.B) {
 				var l Local
 				for i := range 50 {
 					if clients > 0 {
-						body = l.Credit(body, workers[i%clients])
+						body = l.SwitchClient(body, workers[i%clients])
 					}
 					body = AppendCommand(body, 0, [][]byte{[]byte("PUT"), fmt.Append(nil, "key:", (n*7919+i*104729)%100_000), value})
 				}

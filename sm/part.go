@@ -4,14 +4,13 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// partStep is how many keys are hashed before the goroutine that applies gets the store's lock.
+// partStep is how many keys are hashed before the store's lock is released for apply.
 const partStep = 200
 
-// Values on disk are read when coldMost of them are known, coldStep at a time. They are read in the order in which they are stored: in any other order
-// each one costs a block. The names of coldMost values take 16 MB.
+// Cold values are read once coldPendingMax of them are pending, coldStep at a time. They are read in the order in which they are stored: in any other order each one costs a block read. The names of coldPendingMax values take 16 MB.
 const (
-	coldMost = 1 << 16
-	coldStep = 1 << 12
+	coldPendingMax = 1 << 16
+	coldStep       = 1 << 12
 )
 
 // PartHash returns the hash of one part of the keys as of a revision: see mvcc.PartHasher. It is the same on every node, whatever was compacted. It locks
@@ -34,40 +33,40 @@ func (m *Machine) PartHash(rev uint64, part mvcc.Part, stop <-chan struct{}) (ui
 	}
 }
 
-// partWalk is a PartHash under way.
+// partWalk is a PartHash in progress.
 type partWalk struct {
-	m      *Machine
-	rev    uint64
-	part   mvcc.Part
-	home   *home
-	hasher *mvcc.PartHasher
-	looked bool // all keys were visited
-	loads  bool // values on disk are being read
+	m       *Machine
+	rev     uint64
+	part    mvcc.Part
+	opened  *openStore
+	hasher  *mvcc.PartHasher
+	scanned bool // all keys were visited
+	loading bool // cold values are being read
 }
 
 // step keeps the store open, and locks it only while it reads memory.
 func (w *partWalk) step() (done bool, err error) {
 	w.m.mu.RLock()
 	defer w.m.mu.RUnlock()
-	h := w.m.home.Load()
-	if h == nil || w.home != nil && h != w.home {
+	h := w.m.opened.Load()
+	if h == nil || w.opened != nil && h != w.opened {
 		return false, errClosed
 	}
-	w.home = h
-	if w.loads {
+	w.opened = h
+	if w.loading {
 		err = w.hasher.Load(coldStep)
 	} else {
-		w.looked, err = w.look(h.store)
+		w.scanned, err = w.scanStep(h.store)
 	}
 	if err != nil {
 		return false, err
 	}
-	waiting := w.hasher.Waiting()
-	w.loads = waiting >= coldMost || waiting > 0 && (w.loads || w.looked)
-	return w.looked && waiting == 0, nil
+	waiting := w.hasher.PendingLoads()
+	w.loading = waiting >= coldPendingMax || waiting > 0 && (w.loading || w.scanned)
+	return w.scanned && waiting == 0, nil
 }
 
-func (w *partWalk) look(store *mvcc.Store) (done bool, err error) {
+func (w *partWalk) scanStep(store *mvcc.Store) (done bool, err error) {
 	store.RLock()
 	defer store.RUnlock()
 	if w.hasher == nil {

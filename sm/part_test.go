@@ -68,15 +68,15 @@ func TestPartHashGivesUp(t *testing.T) {
 	}
 }
 
-// diskReads tells of reads of tables.
+// diskReads reports reads of SSTables.
 type diskReads struct {
 	vfs.FS
-	tell func()
+	onRead func()
 }
 
 type tableReads struct {
 	vfs.File
-	tell func()
+	onRead func()
 }
 
 func (fs diskReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
@@ -84,15 +84,15 @@ func (fs diskReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
-	return tableReads{f, fs.tell}, nil
+	return tableReads{f, fs.onRead}, nil
 }
 
 func (f tableReads) ReadAt(b []byte, at int64) (int, error) {
-	f.tell()
+	f.onRead()
 	return f.File.ReadAt(b, at)
 }
 
-// TestContentReadsWithoutTheLock: a backup begins with the hash of all there is, and nobody waits for what that reads from the disk.
+// TestContentReadsWithoutTheLock checks that the content hash, with which a backup begins, blocks nobody while it reads the disk.
 func TestContentReadsWithoutTheLock(t *testing.T) {
 	const patience = 10 * time.Second
 	r := newReplica(t)

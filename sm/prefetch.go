@@ -8,8 +8,8 @@ type prefetcher struct {
 	keys [mvcc.PrefetchMax][]byte
 }
 
-// begins skips the bytes in front of a request's command. It returns false if the request has several.
-func (d *decoder) begins() bool {
+// skipToCommand skips the bytes before a request's command. It returns false if the request has several commands.
+func (d *decoder) skipToCommand() bool {
 	kind, _ := d.kind()
 	if kind == requestChainFirst || kind == requestChainNext {
 		kind = d.byte()
@@ -17,24 +17,23 @@ func (d *decoder) begins() bool {
 	switch kind {
 	case requestCommand:
 		return true
-	case requestTrial:
+	case requestAttempt:
 		d.uvarint()
 		d.uvarint()
 		return d.byte() == requestCommand
-	case requestFollowed:
-		_, _, _, _, ops := d.followedHead()
+	case requestFromSource:
+		_, _, _, _, ops := d.sourceRequestHead()
 		return ops == 1 && d.byte() == opCommand
 	}
 	return false
 }
 
-// prefetch has the first keys of the next requests fetched into the processor's cache, as many as mvcc takes at once. It stops at a MULTI and at another
-// database. It ignores damaged bytes, since request will find them.
+// prefetch loads the first keys of the next requests into the CPU cache, as many as mvcc takes at once. It stops at a MULTI block and at a different database. It ignores damaged bytes, since request will detect them.
 func (x *execution) prefetch(left int) {
-	p, d := &x.ahead, x.d
+	p, d := &x.prefetcher, x.d
 	n, database := 0, uint32(0)
 	for range min(left, len(p.keys)) {
-		if d.bad || !d.begins() {
+		if d.bad || !d.skipToCommand() {
 			break
 		}
 		db, key := d.firstKey()

@@ -7,54 +7,54 @@ import (
 	"slices"
 )
 
-// Receipt tells which batches of a node were applied: all up to Number of this incarnation. No batch of an older incarnation can be applied any more.
+// Receipt records which batches of a node were applied: all up to Number of this incarnation. No batch of an older incarnation can be applied any more.
 //
-//	batches 7 and 8 are proposed, 7 is lost, 8 gets through  (inc 3, 6): 8 is refused
-//	7 and 8 are proposed again                              (3, 7), (3, 8)
-//	8 comes a second time, from an earlier proposal         (3, 8): a duplicate
-//	the node restarts and asks for an incarnation           (4, 0): the remaining batches of 3 are void
+//	batches 7 and 8 are proposed, 7 is lost, 8 is committed  (inc 3, 6): 8 is refused
+//	7 and 8 are proposed again                               (3, 7), (3, 8)
+//	8 arrives again, from an earlier proposal                (3, 8): a duplicate
+//	the node restarts and requests an incarnation            (4, 0): other batches of 3 are stale
 type Receipt struct {
 	Incarnation uint64
 	Number      uint64
 }
 
-// verdict on a batch.
-type verdict uint8
+// batchDecision says whether a batch is applied.
+type batchDecision uint8
 
 const (
-	accepted  verdict = iota + 1
-	duplicate         // applied before
-	early             // a batch in front of it is missing
-	void              // of an incarnation that is not the newest
+	batchAccepted   batchDecision = iota + 1
+	batchDuplicate                // applied before
+	batchOutOfOrder               // an earlier batch is missing
+	batchStale                    // its incarnation is not the newest
 )
 
-// judge returns the verdict on a batch.
-func (r Receipt) judge(incarnation, number uint64) verdict {
+// check decides whether a batch is applied.
+func (r Receipt) check(incarnation, number uint64) batchDecision {
 	switch {
 	case incarnation != r.Incarnation || incarnation == 0:
-		return void
+		return batchStale
 	case number <= r.Number:
-		return duplicate
+		return batchDuplicate
 	case number > r.Number+1:
-		return early
+		return batchOutOfOrder
 	}
-	return accepted
+	return batchAccepted
 }
 
-// The Machine's own m row is stateFormat, log time and the receipts by node: varints, the time zigzag.
+// The Machine's own meta row is stateFormat, log time and the receipts by node. Numbers are varints, and the time is zigzag-encoded.
 const (
 	stateName   = "machine"
 	stateFormat = 1
 )
 
-// state is the row's content.
-type state struct {
+// machineState is the content of that row.
+type machineState struct {
 	logTime  int64
 	receipts map[uint64]Receipt
 	nodes    []uint64 // keys of receipts, ascending
 }
 
-func (s *state) set(node uint64, r Receipt) {
+func (s *machineState) set(node uint64, r Receipt) {
 	if _, ok := s.receipts[node]; !ok {
 		i, _ := slices.BinarySearch(s.nodes, node)
 		s.nodes = slices.Insert(s.nodes, i, node)
@@ -62,7 +62,7 @@ func (s *state) set(node uint64, r Receipt) {
 	s.receipts[node] = r
 }
 
-func (s *state) append(dst []byte) []byte {
+func (s *machineState) append(dst []byte) []byte {
 	dst = append(dst, stateFormat)
 	dst = binary.AppendVarint(dst, s.logTime)
 	dst = binary.AppendUvarint(dst, uint64(len(s.nodes)))
@@ -76,8 +76,8 @@ func (s *state) append(dst []byte) []byte {
 }
 
 // decodeState is the reverse of append. A new store has no row.
-func decodeState(row []byte) (state, error) {
-	s := state{receipts: map[uint64]Receipt{}}
+func decodeState(row []byte) (machineState, error) {
+	s := machineState{receipts: map[uint64]Receipt{}}
 	if row == nil {
 		return s, nil
 	}
@@ -90,7 +90,7 @@ func decodeState(row []byte) (state, error) {
 		node := d.uvarint()
 		s.receipts[node] = Receipt{Incarnation: d.uvarint(), Number: d.uvarint()}
 	}
-	if d.bad || d.left() > 0 {
+	if d.bad || d.remaining() > 0 {
 		return s, fmt.Errorf("sm: damaged state: % x", row)
 	}
 	s.nodes = slices.Sorted(maps.Keys(s.receipts))

@@ -9,24 +9,25 @@ import (
 
 // A request is
 //
-//	command    db, argument count, arguments
-//	multi      guard count, guards, op count, ops
-//	followed   run, place before, place behind, db behind, op count, ops: see follow.go
-//	client     name of the client that sent the requests behind it. It is not counted as a request; see origin.go
-//	guard      flags, db, key, main and sub of the revision, view
-//	op         kind (a command, or a slot that only keeps a place), for a command as above
+//	command      db, argument count, arguments
+//	multi        guard count, guards, op count, ops
+//	from source  run, offset before, offset after, db after, op count, ops: see replication.go
+//	client       name of the client that sent the following requests.
+//	             It is not counted as a request; see origin.go
+//	guard        flags, db, key, main and sub of the revision, view
+//	op           kind (a command, or a slot for a ready reply), for a command as above
 //
-// with kinds and flags as one byte, numbers as varints, and a length in front of each byte string.
+// with kinds and flags as one byte, numbers as varints, and a length before each byte string.
 const (
-	requestCommand  = 1
-	requestMulti    = 2
-	requestFollowed = 3
-	requestClient   = 4
+	requestCommand    = 1
+	requestMulti      = 2
+	requestFromSource = 3
+	requestClient     = 4
 
 	opCommand = 1
 	opSlot    = 2
 
-	guardExact = 1 << 0 // of flags: made by WATCHREV
+	guardExact = 1 << 0 // flag: the guard was made by WATCHREV
 
 	requestSizeMin = 3 // bytes of the smallest request
 	guardSizeMin   = 6
@@ -39,8 +40,7 @@ const (
 // Guard is a condition of a MULTI block: see keyspace.Guard.
 type Guard = keyspace.Guard
 
-// Op is one command of a MULTI block. If Raw is not nil, the server has made the reply already. Then the entry has only a slot for it, and
-// LocalOp.Ready has the reply.
+// Op is one command of a MULTI block. If Raw is not nil, the server has already built the reply. Then the entry has only a slot for it, and LocalOp.ReadyReplies has the reply.
 type Op struct {
 	DB   uint32
 	Args [][]byte
@@ -91,7 +91,7 @@ func appendGuard(dst []byte, g *Guard) []byte {
 	dst = append(dst, g.Key...)
 	dst = binary.AppendUvarint(dst, g.Rev.Main)
 	dst = binary.AppendUvarint(dst, uint64(g.Rev.Sub))
-	return binary.AppendUvarint(dst, g.View)
+	return binary.AppendUvarint(dst, g.ViewRevision)
 }
 
 // RequestSize returns an upper bound of the size of a command's request, for limits. It assumes the longest database number, and is exact otherwise.
@@ -105,7 +105,7 @@ func RequestSize(args [][]byte) int {
 
 func uvarintSize(v uint64) int { return max(1, (bits.Len64(v)+6)/7) }
 
-// command reads a command's arguments behind dst.
+// command reads a command, and appends its arguments to dst.
 func (d *decoder) command(dst [][]byte) (db uint32, args [][]byte) {
 	db = d.database()
 	n := d.count(1)
@@ -161,6 +161,6 @@ func (d *decoder) guard() (g Guard) {
 	if sub > 1<<32-1 {
 		d.fail()
 	}
-	g.Rev.Sub, g.View = uint32(sub), d.uvarint()
+	g.Rev.Sub, g.ViewRevision = uint32(sub), d.uvarint()
 	return g
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestFirstKey: the key that is brought near before a command runs.
+// TestFirstKey checks which key is prefetched before a command runs.
 func TestFirstKey(t *testing.T) {
 	for _, c := range []struct{ command, want string }{
 		{"SET k v", "k"},
@@ -24,8 +24,8 @@ func TestFirstKey(t *testing.T) {
 		for _, name := range []string{string(args[0]), "  " + string(args[0])} { // the second is proposed when a disk is full
 			args[0] = []byte(name)
 			d := decoder{b: appendCommand(nil, 5, args)}
-			if db, key := d.firstKey(); db != 5 || string(key) != c.want || d.left() > 0 {
-				t.Errorf("%q: key %q, want %q; database %d, %d bytes left", c.command, key, c.want, db, d.left())
+			if db, key := d.firstKey(); db != 5 || string(key) != c.want || d.remaining() > 0 {
+				t.Errorf("%q: key %q, want %q; database %d, %d bytes left", c.command, key, c.want, db, d.remaining())
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// testCommands are what the tests of the machinery need, so that they do not hang on the real families.
+// testCommands are the commands for tests of the machine itself, so that these do not depend on the real command families.
 func testCommands() []command.Spec {
 	str := mvcc.Attr{Type: mvcc.String}
 	return []command.Spec{
@@ -65,11 +65,11 @@ func testCommands() []command.Spec {
 			panic(string(c.At(2)))
 		}},
 		{Name: "BREAKSTORE", Arity: command.Exactly(1), Write: func(c *command.WriteCall) (resp.Value, error) {
-			var view mvcc.View // of no store: any call goes astray inside mvcc
+			var view mvcc.View // it has no store, so any call panics inside mvcc
 			return resp.Int(int64(view.Len(1))), nil
 		}},
 		{Name: "BREAKBELOW", Arity: command.Exactly(1), Write: func(c *command.WriteCall) (resp.Value, error) {
-			return resp.Double(mvcc.Score(nil)), nil // mvcc asks a package of Go's for what is not there
+			return resp.Double(mvcc.Score(nil)), nil // panics in a standard package that mvcc calls
 		}},
 		{Name: "BREAKDISK", Arity: command.Exactly(1), Write: func(c *command.WriteCall) (resp.Value, error) {
 			panic(&keyspace.DiskError{Err: io.ErrUnexpectedEOF})
@@ -97,7 +97,7 @@ func testCommands() []command.Spec {
 			return resp.Int(c.Tx.Now()), nil
 		}},
 		{Name: "COUNTED", Arity: command.Exactly(1), Write: func(c *command.WriteCall) (resp.Value, error) {
-			return resp.Int(c.Tx.Counted()), nil
+			return resp.Int(c.Tx.TTLBase()), nil
 		}},
 	}
 }
@@ -124,12 +124,12 @@ func newRig(t testing.TB, fs vfs.FS) *rig {
 		Table: command.NewTable(testCommands()),
 		Store: mvcc.Options{FS: fs, HeapMemory: true, MemTableBytes: 1 << 20, CacheBytes: 1 << 20},
 		Local: func(node, incarnation, number uint64) *Local { return r.locals[Receipt{incarnation, number}] },
-		Applied: func(node, incarnation, number uint64) {
+		OnApplied: func(node, incarnation, number uint64) {
 			r.applied = append(r.applied, Receipt{incarnation, number})
 		},
-		Incarnated: func(node, nonce, incarnation uint64) { r.receipt = Receipt{Incarnation: incarnation} },
-		OnCommit:   func(c []mvcc.Change, _ *LocalOp) { r.changes += len(c) },
-		Panicked:   func(string, any, []byte) { r.panics++ },
+		OnIncarnation: func(node, nonce, incarnation uint64) { r.receipt = Receipt{Incarnation: incarnation} },
+		OnCommit:      func(c []mvcc.Change, _ *LocalOp) { r.changes += len(c) },
+		OnPanic:       func(string, any, []byte) { r.panics++ },
 	}
 	r.open()
 	r.apply(AppendIncarnate(nil, testNode, 1))
@@ -190,7 +190,7 @@ func (r *rig) header(count int) Header {
 	return Header{Node: testNode, Incarnation: r.receipt.Incarnation, Number: r.receipt.Number, Now: r.now, Seed: r.index, Count: count}
 }
 
-// batch is several requests and what rides with them.
+// batch is several requests and their inline ops.
 type batch struct {
 	body  []byte
 	count int
@@ -219,8 +219,8 @@ func (b *batch) command(line string) *batch {
 	return b
 }
 
-// ride lets a read ride behind the requests so far.
-func (r *rig) ride(b *batch, line string) {
+// addInlineRead adds an inline read after the requests so far.
+func (r *rig) addInlineRead(b *batch, line string) {
 	args := b.local.CopyArgs(words(line))
 	b.local.Ops = append(b.local.Ops, LocalOp{Kind: OpRead, Proto: resp.RESP3, Spec: r.o.Table.Lookup(args[0]), Args: args})
 }
@@ -237,8 +237,8 @@ func (r *rig) run(b *batch) []string {
 func replies(l *Local) (out []string) {
 	at := 0
 	for i := range l.Ops {
-		out = append(out, strings.ReplaceAll(string(l.Out[at:l.Ops[i].End]), "\r\n", "|"))
-		at = l.Ops[i].End
+		out = append(out, strings.ReplaceAll(string(l.Out[at:l.Ops[i].ReplyEnd]), "\r\n", "|"))
+		at = l.Ops[i].ReplyEnd
 	}
 	return out
 }
@@ -249,7 +249,7 @@ func (r *rig) do(line string) string {
 	return r.run((&batch{}).command(line))[0]
 }
 
-// multi runs a MULTI block; a word with a dash in front is a slot with that as its reply.
+// multi runs a MULTI block. A word that begins with a dash is a slot with that word as its reply.
 func (r *rig) multi(guards []Guard, lines ...string) string {
 	r.t.Helper()
 	var ops []Op
@@ -263,7 +263,7 @@ func (r *rig) multi(guards []Guard, lines ...string) string {
 		ops = append(ops, Op{Args: words(line)})
 	}
 	b := &batch{}
-	b.add(AppendMulti(nil, guards, ops), LocalOp{Ready: slots})
+	b.add(AppendMulti(nil, guards, ops), LocalOp{ReadyReplies: slots})
 	return r.run(b)[0]
 }
 

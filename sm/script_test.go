@@ -22,7 +22,7 @@ func scripted(t *testing.T) *rig {
 	return r
 }
 
-// says runs a command whose arguments may have spaces, one in front of each bar, and compares the reply up to what "..." stands for.
+// says runs a command whose arguments are separated by bars, so that they may contain spaces. It compares the reply up to "...".
 func (r *rig) says(line, want string) {
 	r.t.Helper()
 	var argv [][]byte
@@ -50,7 +50,7 @@ func TestScripts(t *testing.T) {
 	r.says("GET|n", "$1|2|") // an error leaves what was written before
 	r.says("EVAL|redis.call('INCR',KEYS[1]) while true do end|1|n", "-ERR the script took more than 200000000 steps and was taken back; script-steps-max sets the limit|")
 	r.says("EVAL|redis.call('INCR',KEYS[1]) local s = 'x' while true do s = s .. s end|1|n", "-ERR the script held more than 134217728 bytes and was taken back; script-memory-max sets the limit|")
-	r.says("GET|n", "$1|2|") // a passed limit does not
+	r.says("GET|n", "$1|2|") // an exceeded limit does not
 	r.says("EVAL|local a, b = redis.call('TIME'), redis.call('TIME') return a[2] == b[2]|0", "$-1|")
 	r.says("EVAL|redis.call('SELECT', 3) redis.call('SET', 'n', 'other')|0", "$-1|")
 	r.says("GET|n", "$1|2|")
@@ -77,7 +77,7 @@ func TestScriptsStay(t *testing.T) {
 	r.says("FCALL|f|1|n|5", "-ERR Function not found|")
 }
 
-// TestShortScripts: where there is no room a script may not begin to write what takes some.
+// TestShortScripts checks that a script may not begin with a write that needs more space when memory is short.
 func TestShortScripts(t *testing.T) {
 	r := scripted(t)
 	r.says("SET|lock|me", "+OK|")
@@ -101,7 +101,7 @@ func TestScriptsNeverWait(t *testing.T) {
 	r.says("EVAL|return #redis.call('XREADGROUP','GROUP','g','c','STREAMS','s','>')|0", ":1|")
 }
 
-// TestScriptLog: what a script logs is told where its reply is waited for, and there are no more lines than an operator can read.
+// TestScriptLog checks that a script's log lines are reported on the node whose client waits, and that their number is limited.
 func TestScriptLog(t *testing.T) {
 	r := scripted(t)
 	var said []string

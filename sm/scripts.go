@@ -2,20 +2,20 @@ package sm
 
 import "github.com/redoubt-db/redoubt/command"
 
-// ShowScripts has a witness see the calls of scripts for which a client of this node waits. Call it before Open.
-func (m *Machine) ShowScripts(to command.Witness) { m.scripting.Seen = to }
+// ObserveScripts reports the calls of scripts for which a client of this node waits. Call it before Open.
+func (m *Machine) ObserveScripts(to command.ScriptObserver) { m.scripting.Observer = to }
 
 // Functions returns the number of functions in all libraries. It needs RLock.
 func (m *Machine) Functions() int {
 	view := m.View(0, 0, false)
-	n, _ := m.scripting.CountFunctions(&view) // every library has compiled before
+	n, _ := m.scripting.CountFunctions(&view) // every library has compiled successfully before
 	return n
 }
 
-// QuietScript reports whether the script or function of a call of EVAL, EVALSHA or FCALL is declared to write nothing, and whether the state has it already.
+// IsReadOnlyScript reports whether the script or function of a call of EVAL, EVALSHA or FCALL is declared to write nothing, and whether the state has it already.
 // Any goroutine may call it.
-func (m *Machine) QuietScript(spec *command.Spec, argv [][]byte) (quiet, stored bool) {
-	if !m.scripting.MayBeQuiet(spec, argv) {
+func (m *Machine) IsReadOnlyScript(spec *command.Spec, argv [][]byte) (readOnly, stored bool) {
+	if !m.scripting.MayDeclareNoWrites(spec, argv) {
 		return false, false
 	}
 	defer m.RUnlock()
@@ -23,8 +23,8 @@ func (m *Machine) QuietScript(spec *command.Spec, argv [][]byte) (quiet, stored 
 		return false, false
 	}
 	view := m.View(0, 0, false)
-	return m.scripting.Quiet(spec, argv, &view)
+	return m.scripting.DeclaresNoWrites(spec, argv, &view)
 }
 
-// Scripting returns what runs the scripts of this node.
+// Scripting returns the script engine of this node.
 func (m *Machine) Scripting() *command.Scripting { return m.scripting }

@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// benchScripts are the scripts of bench/compare, and the command inside the first one, whose cost beside the script's shows what the engine adds.
+// benchScripts are the scripts of bench/compare, and the command inside the first one. Comparing their costs shows the overhead of the engine.
 var benchScripts = []struct {
 	name, text string
 	args       []string
@@ -29,11 +29,11 @@ redis.call('EXPIRE', KEYS[1], 60)
 return allowed`, []string{"100", "10"}},
 }
 
-// heard is a witness that counts, as a node does that answers clients.
-type heard struct{ calls int }
+// callCounter counts the calls of scripts, as a node with clients does.
+type callCounter struct{ calls int }
 
-func (h *heard) Called(*command.Spec, uint32, [][]byte, int, bool, bool) { h.calls++ }
-func (h *heard) Failed([]byte)                                           {}
+func (h *callCounter) Called(*command.Spec, uint32, [][]byte, int, bool, bool) { h.calls++ }
+func (h *callCounter) Failed([]byte)                                           {}
 
 func BenchmarkScripts(b *testing.B) {
 	for _, c := range benchScripts {
@@ -42,19 +42,19 @@ func BenchmarkScripts(b *testing.B) {
 				w := newBench(b)
 				w.add([]byte(SemanticsCommand), fmt.Append(nil, NewestSemantics))
 				w.flush()
-				w.m.ShowScripts(&heard{})
+				w.m.ObserveScripts(&callCounter{})
 				if c.text == "" {
-					w.measure(batch, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("INCR"), w.twelve("counter:", n)} })
+					w.measure(batch, func(w *bench, n uint64) [][]byte { return [][]byte{[]byte("INCR"), w.paddedName("counter:", n)} })
 					return
 				}
 				w.add([]byte("SCRIPT"), []byte("LOAD"), []byte(c.text))
 				w.flush()
 				if c.name == "release" {
-					w.fill(benchKeys, func(i int) [][]byte { return [][]byte{[]byte("SET"), w.twelve("key:", uint64(i)), []byte("token")} })
+					w.fill(benchKeys, func(i int) [][]byte { return [][]byte{[]byte("SET"), w.paddedName("key:", uint64(i)), []byte("token")} })
 				}
 				hash := []byte(script.Hash([]byte(c.text)))
 				w.measure(batch, func(w *bench, n uint64) [][]byte {
-					args := [][]byte{[]byte("EVALSHA"), hash, []byte("1"), w.twelve("key:", n)}
+					args := [][]byte{[]byte("EVALSHA"), hash, []byte("1"), w.paddedName("key:", n)}
 					for _, a := range c.args {
 						args = append(args, []byte(a))
 					}

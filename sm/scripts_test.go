@@ -114,23 +114,23 @@ func TestFailedRestoreKeepsLibraries(t *testing.T) {
 
 // TestRandomOfScripts: a member that answers reads in between draws the same numbers as one that answers nobody.
 func TestRandomOfScripts(t *testing.T) {
-	heard, unheard := scripted(t), scripted(t)
-	local, waits := unheard.o.Local, false
-	unheard.o.Local = func(node, incarnation, number uint64) *Local {
+	withReplies, withoutReplies := scripted(t), scripted(t)
+	local, waits := withoutReplies.o.Local, false
+	withoutReplies.o.Local = func(node, incarnation, number uint64) *Local {
 		if !waits {
 			return nil
 		}
 		return local(node, incarnation, number)
 	}
-	for _, r := range []*rig{heard, unheard} {
+	for _, r := range []*rig{withReplies, withoutReplies} {
 		r.forgetsCompiled()
 		for range 2 {
 			r.multi(nil, "GET k", "EVAL redis.call('APPEND','k',math.random(1e9)..',') 0")
 		}
 	}
 	waits = true
-	drawn := heard.do("GET k")
-	unheard.expect(unheard.do("GET k"), drawn)
+	drawn := withReplies.do("GET k")
+	withoutReplies.expect(withoutReplies.do("GET k"), drawn)
 	if numbers := strings.Split(strings.Split(drawn, "|")[1], ","); len(numbers) != 3 || numbers[0] == numbers[1] {
 		t.Errorf("two scripts drew %s", drawn)
 	}

@@ -10,35 +10,30 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Members of a cluster may run different versions of this program, and all must apply an entry in the same way. So the state has a semantics version.
-// It rises by the log when all members know the next one. Until then new commands are refused, and changed ones do what they did before. An entry names the
-// version that it was made for, and a member that does not know it stops.
+// Members of a group may run different versions of this program, and all must apply an entry in the same way. So the state has a semantics version. A log entry raises it once all members know the next one. Until then new commands are refused, and changed commands keep their old behavior. An entry names the version that it was made for, and a member that does not know that version stops.
 //
-// A request is applied at the state's version at its place in the log. The entry's version does not matter, since an entry may be proposed before
-// a rise and applied behind it. The program's does not either, since a newer one may apply the entry again. Handlers ask their Tx or View:
-// keyspace/semantics.go says how a change is made.
+// A request is applied with the version that the state has at its position in the log. The entry's version does not matter, since an entry may be proposed before the version is raised and applied afterwards. The program's version does not matter either, since a newer program may apply the entry again. Handlers ask their Tx or View: keyspace/semantics.go explains how to make a change.
 //
-// A state begins at semanticsLeast. A node that forms a cluster raises that to the newest version before it serves its first client, so
-// commands need no rules for the versions below keyspace.SemanticsFirst.
+// A state begins at semanticsMin. A node that forms a group raises that to the newest version before it serves its first client, so commands need no rules for the versions below keyspace.SemanticsFirst.
 
-// SemanticsCommand is the internal command that raises the version: " SEMANTICS n". It answers the version behind it.
+// SemanticsCommand is the internal command that raises the version: " SEMANTICS n". The reply is the resulting version.
 const SemanticsCommand = " SEMANTICS"
 
-// The m row is semanticsFormat and the version, a varint. A state of version semanticsLeast has none.
+// The meta row is semanticsFormat and the version, a varint. A state of version semanticsMin has no row.
 const (
 	semanticsName   = "semantics"
 	semanticsFormat = 1
 
-	semanticsLeast = 1
+	semanticsMin = 1
 )
 
-// Semantics is the version that the log has come to: commands of a later one must not be proposed yet. Any goroutine may call it.
-func (m *Machine) Semantics() uint64 { return max(m.semantics.Load(), semanticsLeast) }
+// Semantics returns the version that the log has reached: commands of a later version must not be proposed yet. Any goroutine may call it.
+func (m *Machine) Semantics() uint64 { return max(m.semantics.Load(), semanticsMin) }
 
-// NewestSemantics is the version that this program is of.
+// NewestSemantics is the semantics version of this program.
 const NewestSemantics = uint64(keyspace.SemanticsNewest)
 
-// KnownSemantics is the newest that this program knows.
+// KnownSemantics returns the newest version that this Machine knows.
 func (m *Machine) KnownSemantics() uint64 {
 	if m.o.Semantics != 0 {
 		return m.o.Semantics
@@ -46,13 +41,13 @@ func (m *Machine) KnownSemantics() uint64 {
 	return NewestSemantics
 }
 
-// machineCommandNeeds has the version that introduced each of machineCommands; 0 is the first.
-var machineCommandNeeds = map[string]keyspace.Semantics{
+// machineCommandSemantics has the version that introduced each of machineCommands; 0 is the first.
+var machineCommandSemantics = map[string]keyspace.Semantics{
 	ClockCommand:     0,
 	AlarmCommand:     0,
 	MemberCommand:    0,
 	SemanticsCommand: 0,
-	FollowCommand:    keyspace.SemanticsOfFollowing,
+	FollowCommand:    keyspace.SemanticsOfReplicaGroups,
 	SlotsCommand:     keyspace.SemanticsOfShards,
 	SweepCommand:     keyspace.SemanticsOfShards,
 	RelayedCommand:   keyspace.SemanticsOfShards,
@@ -61,29 +56,31 @@ var machineCommandNeeds = map[string]keyspace.Semantics{
 
 // InForce reports whether every member can apply a command. A member stops at a command that it does not know, so no other command may
 // be proposed, not even one that apply would refuse. Any goroutine may call it.
-func (m *Machine) InForce(args [][]byte) bool { return uint64(needs(m.o.Table, args)) <= m.Semantics() }
+func (m *Machine) InForce(args [][]byte) bool {
+	return uint64(requiredSemantics(m.o.Table, args)) <= m.Semantics()
+}
 
-// needs returns the version that introduced a command.
-func needs(table *command.Table, args [][]byte) keyspace.Semantics {
+// requiredSemantics returns the version that introduced a command.
+func requiredSemantics(table *command.Table, args [][]byte) keyspace.Semantics {
 	spec := table.Lookup(args[0])
 	if spec == nil {
-		return machineCommandNeeds[string(args[0])]
+		return machineCommandSemantics[string(args[0])]
 	}
 	if len(args) > 1 {
 		if sub := spec.Lookup(args[1]); sub != nil {
-			return max(spec.Needs, sub.Needs)
+			return max(spec.SemanticsMin, sub.SemanticsMin)
 		}
 	}
-	return spec.Needs
+	return spec.SemanticsMin
 }
 
-// raise is SemanticsCommand. A version that is not known here stops the node: it was raised though this node is a member.
-func (x *execution) raise() (resp.Value, error) {
+// raiseSemantics executes SemanticsCommand. An unknown version stops the node: the version was raised although this node is a member.
+func (x *execution) raiseSemantics() (resp.Value, error) {
 	if len(x.args) != 2 {
 		return command.WrongArity(SemanticsCommand), nil
 	}
 	version, err := strconv.ParseUint(string(x.args[1]), 10, 64)
-	if err != nil || version < semanticsLeast {
+	if err != nil || version < semanticsMin {
 		return resp.Error("ERR invalid semantics version"), nil
 	}
 	if version > x.m.KnownSemantics() {
@@ -92,7 +89,7 @@ func (x *execution) raise() (resp.Value, error) {
 	if version > x.m.Semantics() {
 		x.m.batch.SetMeta(semanticsName, binary.AppendUvarint([]byte{semanticsFormat}, version))
 		x.m.semantics.Store(version)
-		x.space.PutInForce(keyspace.Semantics(version))
+		x.space.SetSemantics(keyspace.Semantics(version))
 	}
 	return resp.Int(int64(x.m.Semantics())), nil
 }
@@ -104,7 +101,7 @@ func unknownSemantics(version, known uint64) error {
 // decodeSemantics reads the row.
 func (m *Machine) decodeSemantics(row []byte) (uint64, error) {
 	if row == nil {
-		return semanticsLeast, nil
+		return semanticsMin, nil
 	}
 	d := decoder{b: row}
 	if format := d.byte(); format != semanticsFormat {
@@ -112,7 +109,7 @@ func (m *Machine) decodeSemantics(row []byte) (uint64, error) {
 	}
 	version := d.uvarint()
 	switch {
-	case d.bad || d.left() > 0 || version < semanticsLeast:
+	case d.bad || d.remaining() > 0 || version < semanticsMin:
 		return 0, fmt.Errorf("sm: damaged row of the semantics version: % x", row)
 	case version > m.KnownSemantics():
 		return 0, unknownSemantics(version, m.KnownSemantics())

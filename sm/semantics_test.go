@@ -78,8 +78,7 @@ func TestDecodeSemantics(t *testing.T) {
 	}
 }
 
-// changing are programs for which MEAN means something else at each version from the second on, up to the one that they know, and SEEN tells
-// what it does at its place.
+// changing returns a program in which MEAN behaves differently in each version from the second up to the one that it knows. SEEN reports that behavior at its position.
 func changing(knows uint64) program {
 	word := func(since func(keyspace.Semantics) bool) string {
 		word := "first"
@@ -101,8 +100,8 @@ func changing(knows uint64) program {
 	}}
 }
 
-// TestMeaningAtItsPlace: what is in force changes between two requests of one entry, whatever version that was made for.
-func TestMeaningAtItsPlace(t *testing.T) {
+// TestSemanticsAtLogPosition checks that the version in force changes between two requests of one entry, whatever version the entry was made for.
+func TestSemanticsAtLogPosition(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
 	p := changing(2)
 	r.o.Table, r.o.Semantics = command.NewTable(testCommands(), p.commands), p.knows
@@ -122,13 +121,12 @@ func TestMeaningAtItsPlace(t *testing.T) {
 	r.expect(r.multi(nil, "MEAN k", "SEEN k"), "*2|$7|since 2|$7|since 2|")
 }
 
-// changingLog is any requests, with MEAN at many places, and two rises. A program that knows 1 can apply what is in front of the first place, one
-// that knows 2 what is in front of the second.
+// changingLog returns random requests with many MEANs, and two version raises. A program that knows version 1 can apply what precedes the first raise, and one that knows 2 what precedes the second.
 func changingLog(rng *rand.Rand) (log []request, rises [2]int) {
 	some := randomLog(rng, 200)
-	places := []int{1 + rng.IntN(len(some)/2), len(some)/2 + 1 + rng.IntN(len(some)/2-1)}
+	positions := []int{1 + rng.IntN(len(some)/2), len(some)/2 + 1 + rng.IntN(len(some)/2-1)}
 	for i, q := range some {
-		for n, at := range places {
+		for n, at := range positions {
 			if i == at {
 				rises[n] = len(log)
 				log = append(log, request{now: q.now, ops: []op{{args: []string{SemanticsCommand, strconv.Itoa(n + 2)}}}})
@@ -143,8 +141,7 @@ func changingLog(rng *rand.Rand) (log []request, rises [2]int) {
 	return log, rises
 }
 
-// TestLawUpgrade: whichever programs a member ran, in whatever order it came to the log, and whatever of it it applied again by a newer one, it
-// holds what the others hold.
+// TestLawUpgrade checks that a member has the same state as the others, whichever programs it ran, however it received the log, and whichever entries a newer program applied again.
 func TestLawUpgrade(t *testing.T) {
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log, rises := changingLog(rng)
@@ -168,11 +165,11 @@ func TestLawUpgrade(t *testing.T) {
 
 		r, at := newReplicaOf(t, changing(1)), 0
 		for range rises {
-			r.stumble(rng, each, at, max(at, rises[r.knows-1]+1-rng.IntN(30)))
+			r.applyWithCrashes(rng, each, at, max(at, rises[r.knows-1]+1-rng.IntN(30)))
 			r.program = changing(r.knows + 1)
 			at = int(r.crash(rng))
 		}
-		r.stumble(rng, each, at, len(each))
+		r.applyWithCrashes(rng, each, at, len(each))
 		if got := r.summary(); got != want {
 			t.Errorf("upgraded: %s, want %s", got, want)
 		}
@@ -187,8 +184,8 @@ func TestLawUpgrade(t *testing.T) {
 	})
 }
 
-// stumble applies the entries from one place to another, and forgets some of them now and then.
-func (r *replicaRig) stumble(rng *rand.Rand, entries []entry, at, to int) int {
+// applyWithCrashes applies a range of entries, and now and then loses some of them in a crash.
+func (r *replicaRig) applyWithCrashes(rng *rand.Rand, entries []entry, at, to int) int {
 	r.t.Helper()
 	for crashes := 0; at < to; {
 		n := 1 + rng.IntN(min(to-at, 20))
@@ -209,7 +206,7 @@ func (r *replicaRig) stumble(rng *rand.Rand, entries []entry, at, to int) int {
 
 func TestMachineCommandsNameTheirVersion(t *testing.T) {
 	for name := range machineCommands {
-		if _, ok := machineCommandNeeds[name]; !ok {
+		if _, ok := machineCommandSemantics[name]; !ok {
 			t.Errorf("%q is missing from machineCommandNeeds, so it could be proposed to members that stop at it", name)
 		}
 	}

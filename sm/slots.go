@@ -15,8 +15,7 @@ import (
 
 // The internal commands of a group that is a shard, or becomes one.
 const (
-	// SlotsCommand changes the table: " SLOTS change data", with a slot.Change. The data of Rows and Take are a piece of an mvcc.Page, and
-	// those of Join and Common are a keyspace.Common.
+	// SlotsCommand changes the table: " SLOTS change data", with a appendReadyReply.Change. The data of ImportPage and CommitImport are a piece of an mvcc.CopyPage, and those of JoinCluster and SyncCommon are a keyspace.Common.
 	SlotsCommand = " SLOTS"
 	// SweepCommand deletes keys of stale slots: " SWEEP key [key ...]".
 	SweepCommand = " SWEEP"
@@ -24,20 +23,20 @@ const (
 	RelayedCommand = " RELAYED"
 )
 
-// The m row of the table is slotsFormat and JSON. A group that is alone has none.
+// The meta row of the table is slotsFormat and JSON. A standalone group has none.
 const (
 	slotsName   = "slots"
 	slotsFormat = 1
 )
 
-// passedMax is the highest revision of a shard from which slots are taken. Clients read revisions as signed numbers.
-const passedMax = 1 << 62
+// sourceRevisionMax is the highest revision of a shard from which slots are imported. Clients read revisions as signed numbers.
+const sourceRevisionMax = 1 << 62
 
-// Slots returns the shard's table as of the last commit, or nil if the group is alone. Any goroutine may call it.
+// Slots returns the shard's table as of the last commit, or nil if the group is standalone. Any goroutine may call it.
 func (m *Machine) Slots() *slot.Table { return m.slots.Load() }
 
-// Unfit returns why a group cannot become a shard, or nil. Only the first shard may have data. It needs the store's read lock.
-func Unfit(s *keyspace.Space, first, follows bool) error {
+// CheckShardEligible returns why a group cannot become a shard, or nil. Only the first shard may have data. It needs the store's read lock.
+func CheckShardEligible(s *keyspace.Space, first, isReplica bool) error {
 	view := s.View(0, 0, 0, false)
 	all := s.Store.View()
 	hasKeys := slices.ContainsFunc(all.Databases(), func(b mvcc.DatabaseBinding) bool { return all.Len(b.Keyspace) > 0 })
@@ -46,7 +45,7 @@ func Unfit(s *keyspace.Space, first, follows bool) error {
 		return errors.New("not all members of the group are of a version that has shards")
 	case s.Slots() != nil:
 		return errors.New("the group is a shard of a cluster already")
-	case follows:
+	case isReplica:
 		return errors.New("the group follows another server: end that with REPLICAOF NO ONE")
 	case len(s.EtcdURLs()) > 0:
 		return errors.New("the group serves etcd's clients, which need all keys in one group: restart its members without etcd-port")
@@ -58,23 +57,23 @@ func Unfit(s *keyspace.Space, first, follows bool) error {
 	return nil
 }
 
-// changeSlots is SlotsCommand.
+// changeSlots executes SlotsCommand.
 func (x *execution) changeSlots(tx *keyspace.Tx) resp.Value {
 	var c slot.Change
-	if len(x.args) != 3 || x.queue || json.Unmarshal(x.args[1], &c) != nil || c.Time > wallMax || c.Revision > passedMax {
+	if len(x.args) != 3 || x.multiCommand || json.Unmarshal(x.args[1], &c) != nil || c.Time > wallMax || c.Revision > sourceRevisionMax {
 		return command.WrongArity(SlotsCommand)
 	}
 	if !tx.Since(keyspace.SemanticsOfRelease4) { // older members ignore these fields
 		c.Identity, c.Table = slot.Identity{}, c.Table.WithoutIdentities()
 	}
-	at := slot.Moment{Revision: x.space.Store.View().Revision(), Time: tx.Now(), Random: tx.Rand()}
+	at := slot.ApplyContext{Revision: x.space.Store.View().Revision(), Time: tx.Now(), Random: tx.Rand()}
 	mark, old := tx.Mark(), tx.Slots()
 	next, err := old.Apply(&c, at)
-	noted := err == nil && old != nil && next != nil && c.Op != slot.Rows && tx.Since(keyspace.SemanticsOfCopies) && tx.NoteSlots(old.Held(), next.Held())
+	noted := err == nil && old != nil && next != nil && c.Op != slot.ImportPage && tx.Since(keyspace.SemanticsOfCopies) && tx.RecordSlotChanges(old.Owned(), next.Owned())
 	if err == nil {
-		err = x.beside(tx, &c, next, x.args[2])
+		err = x.applySlotEffects(tx, &c, next, x.args[2])
 	}
-	if err == nil && (noted || c.Op == slot.Take && len(tx.Changes()) > 0) { // the slots' past begins behind these changes
+	if err == nil && (noted || c.Op == slot.CommitImport && len(tx.Changes()) > 0) { // the history of the slots begins after these changes
 		at.Revision++
 		next, err = old.Apply(&c, at)
 	}
@@ -82,46 +81,46 @@ func (x *execution) changeSlots(tx *keyspace.Tx) resp.Value {
 		tx.Rollback(mark)
 		return resp.Error("ERR " + err.Error())
 	}
-	x.space.UseSlots(next)
+	x.space.SetSlots(next)
 	return resp.OK()
 }
 
-// beside does what a change of the table means for the rest of the state.
-func (x *execution) beside(tx *keyspace.Tx, c *slot.Change, next *slot.Table, data []byte) error {
-	follows := x.m.follow.Active()
+// applySlotEffects applies the effects of a table change on the rest of the state.
+func (x *execution) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *slot.Table, data []byte) error {
+	isReplica := x.m.source.Active()
 	switch c.Op {
-	case slot.Found:
-		return Unfit(x.space, true, follows)
-	case slot.Join:
-		if err := Unfit(x.space, false, follows); err != nil {
+	case slot.CreateCluster:
+		return CheckShardEligible(x.space, true, isReplica)
+	case slot.JoinCluster:
+		if err := CheckShardEligible(x.space, false, isReplica); err != nil {
 			return err
 		}
-		return useCommon(tx, data)
-	case slot.Common:
-		return useCommon(tx, data)
-	case slot.Want, slot.Come, slot.Give:
-		if follows {
+		return applyCommon(tx, data)
+	case slot.SyncCommon:
+		return applyCommon(tx, data)
+	case slot.RequestSlots, slot.BeginImport, slot.HandOff:
+		if isReplica {
 			return errors.New("slots do not move while a shard follows another server: see RAFT SHARD FOLLOW NO ONE")
 		}
-		if c.Op == slot.Come && next.In != nil {
-			tx.Pass(next.In.Revision)
+		if c.Op == slot.BeginImport && next.Import != nil {
+			tx.SkipRevisions(next.Import.Revision)
 		}
-	case slot.Rows, slot.Take:
-		x.m.advance(c.Time, wallMax) // or a key that has expired in the source could be seen again
-		return tx.Take(data, &tx.Slots().In.Slots)
+	case slot.ImportPage, slot.CommitImport:
+		x.m.advanceLogTime(c.Time, wallMax) // otherwise a key that has expired in the source could reappear
+		return tx.ApplyCopiedChanges(data, &tx.Slots().Import.Slots)
 	}
 	return nil
 }
 
-func useCommon(tx *keyspace.Tx, data []byte) error {
+func applyCommon(tx *keyspace.Tx, data []byte) error {
 	var c keyspace.Common
 	if json.Unmarshal(data, &c) != nil {
 		return errors.New("the users, functions and directives are damaged")
 	}
-	return tx.UseCommon(&c)
+	return tx.ApplyCommon(&c)
 }
 
-// sweep is SweepCommand.
+// sweep executes SweepCommand.
 func (x *execution) sweep(tx *keyspace.Tx) resp.Value {
 	for _, key := range x.args[1:] {
 		tx.Sweep(key)
@@ -129,7 +128,7 @@ func (x *execution) sweep(tx *keyspace.Tx) resp.Value {
 	return resp.OK()
 }
 
-// relayed is RelayedCommand.
+// relayed executes RelayedCommand.
 func (x *execution) relayed(tx *keyspace.Tx) resp.Value {
 	for i := 2; i < len(x.args); i += 2 {
 		tx.Publish(x.args[i-1], x.args[i], false)
@@ -137,22 +136,22 @@ func (x *execution) relayed(tx *keyspace.Tx) resp.Value {
 	return resp.OK()
 }
 
-// endInShard follows each request of a shard. A flush has removed copied keys too, so it ends the copy.
-func (x *execution) endInShard(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
+// afterShardRequest runs after each request of a shard. A flush also removes imported keys, so it aborts the import.
+func (x *execution) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
 	if list := x.space.TakeRelayed(); len(list) > 0 && op != nil && x.m.o.Relay != nil {
 		x.m.o.Relay(list)
 	}
-	for i := 0; t.In != nil && i < len(changes); i++ {
+	for i := 0; t.Import != nil && i < len(changes); i++ {
 		if changes[i].Kind == mvcc.ChangeBind {
-			t, _ = t.Apply(&slot.Change{Op: slot.Fence, Shard: t.In.Other}, slot.Moment{}) // which is never refused
-			x.space.UseSlots(t)
+			t, _ = t.Apply(&slot.Change{Op: slot.Fence, Shard: t.Import.Peer}, slot.ApplyContext{}) // Fence is never refused
+			x.space.SetSlots(t)
 		}
 	}
 }
 
 // saveSlots puts the table into the batch, if it has changed since the last commit.
 func (m *Machine) saveSlots(b *mvcc.Batch) {
-	switch t := m.home.Load().space.Slots(); t {
+	switch t := m.opened.Load().space.Slots(); t {
 	case m.Slots():
 	case nil:
 		b.DropMeta(slotsName)
@@ -161,11 +160,11 @@ func (m *Machine) saveSlots(b *mvcc.Batch) {
 	}
 }
 
-// tellSlots lets others see the table. The store has published the revisions up to it.
-func (m *Machine) tellSlots() {
-	if old, t := m.Slots(), m.home.Load().space.Slots(); old != t {
-		if m.slots.Store(t); m.o.Slots != nil {
-			m.o.Slots(old, t)
+// publishSlots makes the table visible to other goroutines. The store has already published the revisions up to it.
+func (m *Machine) publishSlots() {
+	if old, t := m.Slots(), m.opened.Load().space.Slots(); old != t {
+		if m.slots.Store(t); m.o.OnSlots != nil {
+			m.o.OnSlots(old, t)
 		}
 	}
 }
@@ -185,11 +184,11 @@ func decodeSlots(row []byte) (t *slot.Table, err error) {
 	return t, nil
 }
 
-// doubtSlots keeps a restored shard from serving, since its slots may have moved after the backup.
-func doubtSlots(meta map[string][]byte) error {
+// suspendSlots keeps a restored shard from serving, since its slots may have moved after the backup.
+func suspendSlots(meta map[string][]byte) error {
 	t, err := decodeSlots(meta[slotsName])
 	if t != nil {
-		t, err = t.Apply(&slot.Change{Op: slot.Doubt}, slot.Moment{})
+		t, err = t.Apply(&slot.Change{Op: slot.Suspend}, slot.ApplyContext{})
 		meta[slotsName] = encodeSlots(t)
 	}
 	return err

@@ -16,10 +16,10 @@ func TestIdentitiesNeedRelease4(t *testing.T) {
 		r.apply(r.log)
 		r.say(SemanticsCommand, fmt.Sprint(version))
 		first, _ := twoShards(t)
-		first.change(slot.Change{Op: slot.Locate, Shard: 1, Identity: identity}, "")
-		r.change(slot.Change{Op: slot.Join, Shard: 2, Table: first.m.Slots()}, "{}")
-		r.change(slot.Change{Op: slot.Locate, Shard: 2, Identity: identity}, "")
-		r.change(slot.Change{Op: slot.Learn, Table: first.m.Slots()}, "")
+		first.change(slot.Change{Op: slot.SetAddresses, Shard: 1, Identity: identity}, "")
+		r.change(slot.Change{Op: slot.JoinCluster, Shard: 2, Table: first.m.Slots()}, "{}")
+		r.change(slot.Change{Op: slot.SetAddresses, Shard: 2, Identity: identity}, "")
+		r.change(slot.Change{Op: slot.MergeTable, Table: first.m.Slots()}, "")
 		for _, s := range r.m.Slots().Shards {
 			if s.Identity != want {
 				t.Errorf("semantics %d: shard %d is %v, want %v", version, s.ID, s.Identity, want)

@@ -35,10 +35,10 @@ func newShardRig(t testing.TB) *shardRig {
 // twoShards returns a first shard with all slots, and a second one that wants them.
 func twoShards(t testing.TB) (source, target *shardRig) {
 	source, target = newShardRig(t), newShardRig(t)
-	source.change(slot.Change{Op: slot.Found, Shard: 1}, "")
-	source.change(slot.Change{Op: slot.List, Shard: 2}, "")
-	target.change(slot.Change{Op: slot.Join, Shard: 2, Table: source.m.Slots()}, "{}")
-	target.change(slot.Change{Op: slot.Want, Slots: slot.Range(0, slot.Count-1)}, "")
+	source.change(slot.Change{Op: slot.CreateCluster, Shard: 1}, "")
+	source.change(slot.Change{Op: slot.AddShard, Shard: 2}, "")
+	target.change(slot.Change{Op: slot.JoinCluster, Shard: 2, Table: source.m.Slots()}, "{}")
+	target.change(slot.Change{Op: slot.RequestSlots, Slots: slot.Range(0, slot.Count-1)}, "")
 	return source, target
 }
 
@@ -74,28 +74,28 @@ func (r *shardRig) change(c slot.Change, data string) {
 	}
 }
 
-// come begins to copy the slot of the tag t.
-func (r *shardRig) come(source *shardRig) mvcc.Place {
+// beginImport begins to copy the slot of the tag t.
+func (r *shardRig) beginImport(source *shardRig) mvcc.CopyCursor {
 	n, rev := slot.Of([]byte("t")), source.m.Space().Store.Revision()
-	r.change(slot.Change{Op: slot.Come, Shard: 1, Slots: slot.Range(n, n), Epoch: 1, Revision: rev}, "")
-	return mvcc.Place{Revision: rev}
+	r.change(slot.Change{Op: slot.BeginImport, Shard: 1, Slots: slot.Range(n, n), Epoch: 1, Revision: rev}, "")
+	return mvcc.CopyCursor{Revision: rev}
 }
 
 // page copies one page, and reports whether it was the newest.
-func (r *shardRig) page(source *shardRig, at *mvcc.Place) bool {
-	p, err := source.m.Space().Store.Copy(*at, mvcc.Choice{Databases: 16, Wanted: r.m.Slots().In.Slots.HasKey})
+func (r *shardRig) page(source *shardRig, at *mvcc.CopyCursor) bool {
+	p, err := source.m.Space().Store.Copy(*at, mvcc.KeyFilter{Databases: 16, Wanted: r.m.Slots().Import.Slots.HasKey})
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	for _, piece := range p.Pieces {
-		r.change(r.next(slot.Rows), string(piece))
+		r.change(r.next(slot.ImportPage), string(piece))
 	}
 	*at = p.Next
-	return p.Newest
+	return p.CaughtUp
 }
 
 func (r *shardRig) next(op slot.Op) slot.Change {
-	in := r.m.Slots().In
+	in := r.m.Slots().Import
 	return slot.Change{Op: op, Shard: 2, Number: in.Number, Count: in.Pages, Slots: in.Slots, Epoch: in.Epoch, Revision: in.Revision}
 }
 
@@ -137,8 +137,8 @@ var copiedLines = strings.Split("XADD x0 * F V|XADD x0 * F V|XADD x0 MAXLEN N * 
 
 const longCollections = "for i=1,1500 do redis.call('RPUSH','{t}l7',i) redis.call('HSET','{t}h7','m'..i,i) end"
 
-// TestFollowGroupUnderWrites: a group that takes all pages of another one has its keys, also when databases are flushed and exchanged meanwhile.
-func TestFollowGroupUnderWrites(t *testing.T) {
+// TestReplicateGroupUnderWrites: a group that takes all pages of another one has its keys, also when databases are flushed and exchanged meanwhile.
+func TestReplicateGroupUnderWrites(t *testing.T) {
 	for seed := range *moveSeeds {
 		rng := rand.New(rand.NewPCG(seed, 6))
 		g := newGrammar(t, rng)
@@ -148,7 +148,7 @@ func TestFollowGroupUnderWrites(t *testing.T) {
 		source.write(g, 300)
 		target.say(FollowCommand, "BEGIN", "source:1")
 		target.say(FollowCommand, "COPY", "1")
-		at, requests := mvcc.Place{Revision: source.m.Space().Store.Revision()}, uint64(0)
+		at, requests := mvcc.CopyCursor{Revision: source.m.Space().Store.Revision()}, uint64(0)
 		for pages := range 30 {
 			if source.write(g, rng.IntN(40)); rng.IntN(6) == 0 {
 				source.say("SWAPDB", "0", "1")
@@ -156,15 +156,15 @@ func TestFollowGroupUnderWrites(t *testing.T) {
 				source.say("FLUSHDB")
 			}
 			for more := true; more; requests++ {
-				p, err := source.m.Space().Store.Copy(at, mvcc.Choice{Databases: 16})
+				p, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16})
 				var ops []Op
 				for _, piece := range p.Pieces {
 					ops = append(ops, Op{Args: [][]byte{[]byte(TakeCommand), []byte("ROWS"), piece}})
 				}
-				if got := target.runEncoded(source.now, AppendFollowed(nil, 1, requests, requests+1, 0, ops)); err != nil || got != "+OK" {
+				if got := target.runEncoded(source.now, AppendFromSource(nil, 1, requests, requests+1, 0, ops)); err != nil || got != "+OK" {
 					t.Fatalf("seed %d, page %d: %v, %s", seed, pages, err, got)
 				}
-				at, more = p.Next, pages == 29 && !p.Newest
+				at, more = p.Next, pages == 29 && !p.CaughtUp
 			}
 		}
 		target.say(FollowCommand, "COPIED", "1", fmt.Sprint(requests), "history", "1", "0")
@@ -174,17 +174,17 @@ func TestFollowGroupUnderWrites(t *testing.T) {
 	}
 }
 
-// TestMoveUnderWrites: the target ends with the keys that the source had at Give, whatever clients write meanwhile, and whenever it restarts.
+// TestMoveUnderWrites checks that the target ends with the keys that the source had at the handoff, whatever clients write meanwhile, and whenever it restarts.
 func TestMoveUnderWrites(t *testing.T) {
 	for seed := range *moveSeeds {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		g := newGrammar(t, rng)
 		g.lines = append(g.lines, copiedLines)
 		source, target := twoShards(t)
-		source.chance, target.chance = rng, rng
+		source.offloadRand, target.offloadRand = rng, rng
 		source.say("EVAL", longCollections, "0")
 		source.write(g, 300)
-		at := target.come(source)
+		at := target.beginImport(source)
 		for pages := 0; pages < 15; pages++ {
 			source.write(g, rng.IntN(60))
 			if rng.IntN(8) == 0 {
@@ -197,11 +197,11 @@ func TestMoveUnderWrites(t *testing.T) {
 		}
 		source.write(g, 30)
 		want := source.contents()
-		source.change(target.next(slot.Give), "")
+		source.change(target.next(slot.HandOff), "")
 		source.write(g, 30)
 		for !target.page(source, &at) {
 		}
-		target.change(target.next(slot.Take), "")
+		target.change(target.next(slot.CommitImport), "")
 		if got := target.contents(); got != want || want == "" {
 			t.Fatalf("seed %d: %s", seed, differs(got, want))
 		}
@@ -215,8 +215,8 @@ func TestMoveUnderWrites(t *testing.T) {
 	}
 }
 
-// TestJudgedWhereApplied: at each step of a move, a request that a node has let through runs only in the shard that serves its slot.
-func TestJudgedWhereApplied(t *testing.T) {
+// TestSlotIsCheckedInApply: at each step of a move, a request that a node has let through runs only in the shard that serves its slot.
+func TestSlotIsCheckedInApply(t *testing.T) {
 	source, target := twoShards(t)
 	source.want("MSET {t}a 1 {t}b 2", "+OK")
 	source.want("SET {t}due 1 PX 5000", "+OK")
@@ -227,9 +227,9 @@ func TestJudgedWhereApplied(t *testing.T) {
 	source.want("SORT {t}l BY {t}w* GET #", "*0")
 	source.want("SWAPDB 0 1", "-ERR this command is not allowed")
 	source.want("LEASE GRANT 5000", "-ERR this command is not allowed")
-	at := target.come(source)
+	at := target.beginImport(source)
 	target.page(source, &at)
-	source.change(target.next(slot.Give), "")
+	source.change(target.next(slot.HandOff), "")
 	target.now = 6000
 	for _, r := range []*shardRig{source, target} {
 		r.want("INCR {t}a", "-TRYAGAIN")
@@ -245,7 +245,7 @@ func TestJudgedWhereApplied(t *testing.T) {
 	}
 	source.want("FLUSHALL", "-TRYAGAIN")
 	target.want("DBSIZE; KEYS *; RANDOMKEY", "*3 :0 *0 $-1")
-	begun, take := target.m.Slots().In.Revision, target.next(slot.Take)
+	begun, take := target.m.Slots().Import.Revision, target.next(slot.CommitImport)
 	take.Time = 100_000
 	target.change(take, "")
 	target.want("SET {t}a 5 IFREV 1", "$-1")
@@ -253,22 +253,22 @@ func TestJudgedWhereApplied(t *testing.T) {
 	if got := target.ask(begun, 0, "GET", "{t}a"); !strings.HasPrefix(got, "-COMPACTED") || target.m.LogTime() != take.Time {
 		t.Errorf("a read from before Take = %s; log time is %d", got, target.m.LogTime())
 	}
-	source.change(slot.Change{Op: slot.Learn, Table: target.m.Slots()}, "")
+	source.change(slot.Change{Op: slot.MergeTable, Table: target.m.Slots()}, "")
 	source.want("DBSIZE", ":0")
 }
 
 func TestFlushEndsCopy(t *testing.T) {
 	source, target := twoShards(t)
 	source.want("SET {t}a 1", "+OK")
-	at := target.come(source)
+	at := target.beginImport(source)
 	target.page(source, &at)
-	take := target.next(slot.Take)
+	take := target.next(slot.CommitImport)
 	target.want("FLUSHALL", "+OK")
 	if got := target.say(SlotsCommand, string(slot.Encode(take)), ""); got == "+OK" {
 		t.Error("the target takes slots whose keys it has flushed")
 	}
 	source.want("FLUSHALL", "+OK")
-	if _, err := source.m.Space().Store.Copy(at, mvcc.Choice{Databases: 16, Wanted: take.Slots.HasKey}); !errors.Is(err, mvcc.ErrRecopy) {
+	if _, err := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16, Wanted: take.Slots.HasKey}); !errors.Is(err, mvcc.ErrRecopy) {
 		t.Errorf("a page behind a flush: %v", err)
 	}
 }
@@ -276,13 +276,13 @@ func TestFlushEndsCopy(t *testing.T) {
 // FuzzRows: no piece stops the target, or changes what its clients see.
 func FuzzRows(f *testing.F) {
 	source, target := twoShards(f)
-	at := target.come(source)
+	at := target.beginImport(source)
 	source.want("SET {t}a 1; ZADD {t}z 1 a; RPUSH {t}l a b; LPOP {t}l; XADD {t}x 1 a b; XDEL {t}x 1; RENAME {t}l {t}m", "*7")
-	p, _ := source.m.Space().Store.Copy(at, mvcc.Choice{Databases: 16, Wanted: target.m.Slots().In.Slots.HasKey})
+	p, _ := source.m.Space().Store.Copy(at, mvcc.KeyFilter{Databases: 16, Wanted: target.m.Slots().Import.Slots.HasKey})
 	f.Add(p.Pieces[0])
 	f.Fuzz(func(t *testing.T, piece []byte) {
 		target.t = t
-		target.say(SlotsCommand, string(slot.Encode(target.next(slot.Rows))), string(piece))
+		target.say(SlotsCommand, string(slot.Encode(target.next(slot.ImportPage))), string(piece))
 		target.want("DBSIZE", ":0")
 	})
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Source is a state pinned by Prepare.
-type Source struct {
-	home  *home
-	sn    *mvcc.Snapshot
-	shard bool
+// SnapshotSource is a state pinned by Prepare.
+type SnapshotSource struct {
+	opened  *openStore
+	sn      *mvcc.Snapshot
+	isShard bool
 }
 
-// Prepare pins the state as of the last Apply, or of one of the commits of an Apply that is under way. It is cheap. The Source must be closed.
-func (m *Machine) Prepare() (*Source, error) {
+// Prepare pins the state as of the last Apply, or of one of the commits of an Apply in progress. It is cheap. The SnapshotSource must be closed.
+func (m *Machine) Prepare() (*SnapshotSource, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	h := m.home.Load()
+	h := m.opened.Load()
 	if h == nil {
 		return nil, errClosed
 	}
@@ -28,22 +28,23 @@ func (m *Machine) Prepare() (*Source, error) {
 		return nil, err
 	}
 	h.refs.Add(1)
-	return &Source{h, sn, m.Slots() != nil}, nil
+	return &SnapshotSource{h, sn, m.Slots() != nil}, nil
 }
 
-// WriteTo writes the state, also beside Apply and Recover. It returns an error once stop is closed.
-func (s *Source) WriteTo(w io.Writer, stop <-chan struct{}) error { return s.sn.WriteTo(w, stop) }
+// WriteTo writes the state. It may run concurrently with Apply and Recover. It returns an error once stop is closed.
+func (s *SnapshotSource) WriteTo(w io.Writer, stop <-chan struct{}) error {
+	return s.sn.WriteTo(w, stop)
+}
 
 // Close releases the state.
-func (s *Source) Close() error {
+func (s *SnapshotSource) Close() error {
 	s.sn.Close()
-	return s.home.release()
+	return s.opened.release()
 }
 
-// Recover replaces the state by one that Source.WriteTo wrote, durably. Readers see the old state until the whole stream is on disk, and none while the
-// new one is opened. After an error the Machine has the old state, or is closed if the stream was on disk already.
+// Recover durably replaces the state with one that SnapshotSource.WriteTo wrote. Readers see the old state until the whole stream is on disk, and no state while the new one is opened. After an error the Machine has the old state, or is closed if the stream was already on disk.
 func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
-	old := m.home.Load()
+	old := m.opened.Load()
 	if old == nil {
 		return errClosed
 	}
@@ -53,26 +54,26 @@ func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
 	}
 	m.loading.Lock()
 	defer m.loading.Unlock()
-	m.leave()
+	m.detach()
 	old.replaced = true
 	if err := old.release(); err != nil {
 		return fmt.Errorf("close the store that a snapshot replaced: %w", err)
 	}
-	h, err := m.enter(next, nil)
+	h, err := m.loadStore(next, nil)
 	if err != nil {
 		return fmt.Errorf("open the store of a snapshot: %w", err)
 	}
-	m.use(h)
+	m.install(h)
 	return nil
 }
 
-// receive makes a store of the stream, and then writes its name to CURRENT.
+// receive builds a store from the stream, and then writes its name to CURRENT.
 func (m *Machine) receive(number int, r io.Reader, stop <-chan struct{}) error {
 	path := m.path(number)
 	if err := m.fs().RemoveAll(path); err != nil {
 		return err
 	}
-	err := mvcc.Restore(m.at(path), bufio.NewReaderSize(r, recoverBuffer), stop)
+	err := mvcc.Restore(m.storeOptions(path), bufio.NewReaderSize(r, recoverBuffer), stop)
 	if err == nil {
 		err = m.setCurrent(number)
 	}

@@ -18,8 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// The laws of the machine for keys of all types. What a revision showed when it was the newest is written down then, and
-// judges all that is read of it later.
+// The laws of the machine for keys of all types. The content of a revision is recorded while it is the newest, and all later reads of that revision are compared with it.
 
 const (
 	typedSeeds    = 6
@@ -76,10 +75,10 @@ func (s seen) check(t *testing.T, r *replicaRig) {
 	}
 }
 
-// A view of the past answers as the present did, and the history of elements tells how one became the other.
-func TestLawTypedPast(t *testing.T) {
+// A view of an old revision gives the replies that it gave while it was current, and the history of elements explains the difference.
+func TestLawTypedHistory(t *testing.T) {
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
-		r, was := newCoolReplica(t, rng), seen{}
+		r, was := newOffloadingReplica(t, rng), seen{}
 		for i, e := range batches(log, one) {
 			r.apply([]entry{e})
 			if rng.IntN(len(log)) < typedLooks || i == len(log) {
@@ -103,7 +102,7 @@ func TestLawTypedSplitCrashSnapshot(t *testing.T) {
 			}
 		}
 		entries := batches(log, func() int { return 1 + rng.IntN(20) })
-		crashed, late := newCoolReplica(t, rng), newCoolReplica(t, rng)
+		crashed, fromSnapshot := newOffloadingReplica(t, rng), newOffloadingReplica(t, rng)
 		for at, crashes := 0, 0; at < len(entries); {
 			n := 1 + rng.IntN(min(len(entries)-at, 10))
 			crashed.apply(entries[at : at+n])
@@ -118,17 +117,17 @@ func TestLawTypedSplitCrashSnapshot(t *testing.T) {
 				crashes++
 			}
 		}
-		crashed.handTo(late)
+		crashed.handTo(fromSnapshot)
 		if rng.IntN(2) == 0 {
-			late.crash(rng)
+			fromSnapshot.crash(rng)
 		}
-		for _, r := range []*replicaRig{crashed, late} {
+		for _, r := range []*replicaRig{crashed, fromSnapshot} {
 			if got := r.summary(); got != want.summary() {
 				t.Errorf("%s, want %s", got, want.summary())
 			}
 			was.check(t, r)
 		}
-		late.checkHistories()
+		fromSnapshot.checkHistories()
 	})
 }
 
@@ -151,7 +150,7 @@ func (r *replicaRig) handTo(other *replicaRig) {
 // Compaction in steps of any size and at any time changes no view from its revision on, on replicas that crash.
 func TestLawTypedCompaction(t *testing.T) {
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, plain []request) {
-		var padded []request // what stands for compaction in the log that is not compacted: chance counts requests
+		var padded []request // placeholders for compaction in the uncompacted log, since random numbers depend on the count of requests
 		for _, q := range plain {
 			padded = append(padded, q)
 			if rng.IntN(3) == 0 {
@@ -175,7 +174,7 @@ func TestLawTypedCompaction(t *testing.T) {
 			}
 			log[i-1].ops = []op{{args: args}}
 		}
-		r := newCoolReplica(t, rng)
+		r := newOffloadingReplica(t, rng)
 		entries := batches(log, func() int { return 1 + rng.IntN(10) })
 		for at := 0; at < len(entries); {
 			n := 1 + rng.IntN(min(len(entries)-at, 10))
@@ -184,7 +183,7 @@ func TestLawTypedCompaction(t *testing.T) {
 				at = int(r.crash(rng))
 			}
 		}
-		other := newCoolReplica(t, rng)
+		other := newOffloadingReplica(t, rng)
 		r.handTo(other)
 		for _, r := range []*replicaRig{r, other} {
 			if got := r.summary(); got != want.summary() {
@@ -206,7 +205,7 @@ func TestLawTypedRollback(t *testing.T) {
 				var ops []op
 				for _, o := range q.ops {
 					for rng.IntN(2) == 0 {
-						if bad := g.op(); bad.args[0][0] != ' ' && bad.args[0] != "SPOP" { // whose chance would be another's
+						if bad := g.op(); bad.args[0][0] != ' ' && bad.args[0] != "SPOP" { // its random numbers would differ
 							bad.args = append([]string{"SPOIL"}, bad.args...)
 							ops = append(ops, bad)
 						}
@@ -217,7 +216,7 @@ func TestLawTypedRollback(t *testing.T) {
 			}
 			log = append(log, q)
 		}
-		r := newCoolReplica(t, rng)
+		r := newOffloadingReplica(t, rng)
 		for _, e := range batches(log, one) {
 			r.apply([]entry{e})
 		}
@@ -228,10 +227,10 @@ func TestLawTypedRollback(t *testing.T) {
 	})
 }
 
-var errSpoiled = command.Error("ERR spoiled")
+var errInjected = command.Error("ERR spoiled")
 
-// spoil is a command that runs another one and then fails.
-func spoil(table func() *command.Table) []command.Spec {
+// failAfter is a command that runs another one and then fails.
+func failAfter(table func() *command.Table) []command.Spec {
 	return []command.Spec{{Name: "SPOIL", Arity: command.AtLeast(2), Write: func(c *command.WriteCall) (v resp.Value, err error) {
 		if spec := table().Lookup(c.At(1)); spec.Write != nil && spec.Arity.Allows(c.Len()-1) {
 			var inner command.WriteCall
@@ -240,7 +239,7 @@ func spoil(table func() *command.Table) []command.Spec {
 				return v, err
 			}
 		}
-		return resp.None, errSpoiled
+		return resp.None, errInjected
 	}}}
 }
 
@@ -251,7 +250,7 @@ func (r *replicaRig) checkHistories() {
 	defer r.m.RUnlock()
 	store := r.m.Space().Store
 	changes := map[mvcc.Revision][]elementChange{}
-	for p := range r.places() {
+	for p := range r.keyLocations() {
 		store.View().History(p.ks, []byte(p.key), 0, store.Revision(), false, func(v mvcc.Version) bool {
 			if v.Tombstone || !v.Type.HasElements() || changes[store.View().CollectionID(v.Item)] != nil {
 				return true
@@ -259,7 +258,7 @@ func (r *replicaRig) checkHistories() {
 			list := []elementChange{}
 			store.View().ElementHistory(v.Item, mvcc.Revision{}, store.Revision(), func(e *mvcc.ElementEvent) bool {
 				at := mvcc.Element{Major: e.Major, Name: bytes.Clone(e.Name)}
-				list = append(list, elementChange{elementPlace(v.Type, &e.Element), elementText(&e.Element), e.Main, e.Removed, e.Last, at})
+				list = append(list, elementChange{elementPosition(v.Type, &e.Element), elementText(&e.Element), e.Main, e.Removed, e.Last, at})
 				return true
 			})
 			changes[store.View().CollectionID(v.Item)] = list
@@ -273,20 +272,20 @@ func (r *replicaRig) checkHistories() {
 
 // elementChange is one change in the history of a collection.
 type elementChange struct {
-	place, text string
-	main        uint64
-	removed     int
-	last        bool
-	at          mvcc.Element
+	position, text string
+	main           uint64
+	removed        int
+	last           bool
+	at             mvcc.Element
 }
 
-// cuts tells whether a cut removed the element of another change.
-func (c *elementChange) cuts(o *elementChange) bool {
+// trims reports whether this change is a trim that removed the element of another change.
+func (c *elementChange) trims(o *elementChange) bool {
 	order := cmp.Or(cmp.Compare(o.at.Major, c.at.Major), bytes.Compare(o.at.Name, c.at.Name))
 	return order == 0 || (order > 0) == c.last
 }
 
-func elementPlace(t mvcc.Type, e *mvcc.Element) string {
+func elementPosition(t mvcc.Type, e *mvcc.Element) string {
 	if t == mvcc.List || t == mvcc.Stream {
 		return fmt.Sprintf("%d %q", e.Major, e.Name)
 	}
@@ -297,15 +296,15 @@ func elementText(e *mvcc.Element) string {
 	return fmt.Sprintf("%q !%d @%d-%d", e.Value, e.Deadline, e.Main, e.Sub)
 }
 
-// keyPlace is where a key is.
-type keyPlace struct {
+// keyLocation is where a key is.
+type keyLocation struct {
 	ks  mvcc.Keyspace
 	key string
 }
 
-// places are those of all keys that any view shows.
-func (r *replicaRig) places() map[keyPlace]bool {
-	store, all := r.m.Space().Store, map[keyPlace]bool{}
+// keyLocations returns the locations of all keys that any view shows.
+func (r *replicaRig) keyLocations() map[keyLocation]bool {
+	store, all := r.m.Space().Store, map[keyLocation]bool{}
 	for rev := store.Compacted(); rev <= store.Revision(); rev++ {
 		view, err := store.At(rev)
 		if err != nil {
@@ -313,13 +312,13 @@ func (r *replicaRig) places() map[keyPlace]bool {
 		}
 		for db := range uint32(worldDatabases) {
 			ks := view.Keyspace(db)
-			view.Ascend(ks, nil, func(it mvcc.Item) bool { all[keyPlace{ks, string(it.Key)}] = true; return true })
+			view.Ascend(ks, nil, func(it mvcc.Item) bool { all[keyLocation{ks, string(it.Key)}] = true; return true })
 		}
 	}
 	return all
 }
 
-// checkHistory compares the collections of a view with what their histories make of nothing.
+// checkHistory compares the collections of a view with the result of replaying their histories.
 func (r *replicaRig) checkHistory(rev uint64, changes map[mvcc.Revision][]elementChange) {
 	r.t.Helper()
 	view, err := r.m.Space().Store.At(rev)
@@ -336,11 +335,11 @@ func (r *replicaRig) checkHistory(rev uint64, changes map[mvcc.Revision][]elemen
 				if c.main > rev {
 					break
 				}
-				switch want[c.place] = c; {
+				switch want[c.position] = c; {
 				case c.removed == 1:
-					delete(want, c.place)
+					delete(want, c.position)
 				case c.removed > 1:
-					maps.DeleteFunc(want, func(_ string, o elementChange) bool { return c.cuts(&o) })
+					maps.DeleteFunc(want, func(_ string, o elementChange) bool { return c.trims(&o) })
 				}
 			}
 			c := view.Collection(it)
@@ -349,8 +348,8 @@ func (r *replicaRig) checkHistory(rev uint64, changes map[mvcc.Revision][]elemen
 				if whole.Value, err = c.Load(e); err != nil {
 					r.t.Fatal(err)
 				}
-				if got := elementText(&whole); got != want[elementPlace(it.Type, e)].text {
-					r.t.Fatalf("at %d element %q of %q is %s, by its history %s", rev, e.Name, it.Key, got, want[elementPlace(it.Type, e)].text)
+				if got := elementText(&whole); got != want[elementPosition(it.Type, e)].text {
+					r.t.Fatalf("at %d element %q of %q is %s, by its history %s", rev, e.Name, it.Key, got, want[elementPosition(it.Type, e)].text)
 				}
 				return true
 			})

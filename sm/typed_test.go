@@ -179,8 +179,7 @@ func (g *grammar) word(letter byte) string {
 	panic("no such word: " + string(letter))
 }
 
-// ask runs a read on the state at a revision, on the present if that is 0. Deadlines that no tombstone tells of do not
-// count.
+// ask runs a read on the state at a revision, or on the current state if that is 0. Deadlines without a tombstone are ignored.
 func (r *replicaRig) ask(rev uint64, db uint32, args ...string) string {
 	r.t.Helper()
 	r.m.RLock()
@@ -192,7 +191,7 @@ func (r *replicaRig) ask(rev uint64, db uint32, args ...string) string {
 			r.t.Fatal(err)
 		}
 	}
-	view.Pauses = r.asked%2 == 0
+	view.MayPause = r.asked%2 == 0
 	r.asked++
 	defer view.Release()
 	var call command.ReadCall
@@ -203,7 +202,7 @@ func (r *replicaRig) ask(rev uint64, db uint32, args ...string) string {
 	}
 	v := r.m.RunRead(&call, spec)
 	var reply []byte
-	view.Apart(func() { reply = v.Append(nil, resp.RESP3) })
+	view.UnlockedIfPinned(func() { reply = v.Append(nil, resp.RESP3) })
 	return string(reply)
 }
 

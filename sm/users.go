@@ -5,21 +5,21 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// tellUsers calls Options.Users with all users of a state that was opened.
-func (m *Machine) tellUsers(h *home) {
-	if m.o.Users == nil {
+// notifyUsers calls Options.Users with all users of a state that was opened.
+func (m *Machine) notifyUsers(h *openStore) {
+	if m.o.OnUsers == nil {
 		return
 	}
 	h.store.RLock()
 	defer h.store.RUnlock()
 	list, _ := h.space.Users()
-	m.o.Users(list, true)
+	m.o.OnUsers(list, true)
 }
 
-// tellDenials calls Options.Denied, if a client of this node waits for the command.
-func (m *Machine) tellDenials(op *LocalOp, by *command.Caller) {
-	if op != nil && m.o.Denied != nil {
-		m.o.Denied(op, by.Denials)
+// notifyDenials calls Options.OnDenied, if a client of this node waits for the command.
+func (m *Machine) notifyDenials(op *LocalOp, by *command.Caller) {
+	if op != nil && m.o.OnDenied != nil {
+		m.o.OnDenied(op, by.Denials)
 	}
 	by.Denials = nil
 }
@@ -31,7 +31,7 @@ func (x *execution) runReadFor(op *LocalOp, spec *command.Spec) resp.Value {
 	}
 	v := x.runRead(spec)
 	if x.read.Denials != nil {
-		x.m.tellDenials(op, &x.read.Caller)
+		x.m.notifyDenials(op, &x.read.Caller)
 	}
 	return v
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// TestUsersTravel: the node is told of users when they change, when it starts, and when a snapshot brings others.
+// TestUsersTravel checks that the node is notified of users when they change, at startup, and when a snapshot replaces them.
 func TestUsersTravel(t *testing.T) {
 	r := newRig(t, vfs.NewMem())
-	told := ""
-	hear := func(changed []keyspace.User, all bool) { told += fmt.Sprint(changed, all, " ") }
-	r.m.o.Users, r.o.Users = hear, hear
+	notified := ""
+	hear := func(changed []keyspace.User, all bool) { notified += fmt.Sprint(changed, all, " ") }
+	r.m.o.OnUsers, r.o.OnUsers = hear, hear
 	r.o.Table = command.NewTable(command.Families()...)
 	r.reopen()
 	change := func(args ...string) string {
@@ -37,7 +37,7 @@ func TestUsersTravel(t *testing.T) {
 	if err := r.m.Recover(strings.NewReader(snap), nil); err != nil {
 		t.Fatal(err)
 	}
-	if want := "[] true [{a a on} {b b off}] false [{b }] false [{c c on}] false [{a a on} {c c on}] true [{a a on}] true "; told != want {
-		t.Errorf("the node was told\n%s, want\n%s", told, want)
+	if want := "[] true [{a a on} {b b off}] false [{b }] false [{c c on}] false [{a a on} {c c on}] true [{a a on}] true "; notified != want {
+		t.Errorf("the node was told\n%s, want\n%s", notified, want)
 	}
 }

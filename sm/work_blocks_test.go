@@ -72,16 +72,16 @@ func TestLongReadsOfBlockAreDeferred(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	r.do("SADD s" + numbered(4000, "m%d"))
 	b := &batch{}
-	b.add(blockOf(slices.Repeat([]string{"SINTERCARD 1 s"}, 100)...), LocalOp{Patient: true})
+	b.add(blockOf(slices.Repeat([]string{"SINTERCARD 1 s"}, 100)...), LocalOp{DeferLongReads: true})
 	r.run(b)
-	long := b.local.Ops[0].Long
+	long := b.local.Ops[0].LongReply
 	if long == nil || len(long.Reads) < 50 || len(long.Reads) == 100 {
 		t.Fatalf("want most of 100 reads deferred, and not the first: %+v", long)
 	}
 	r.m.RLock()
 	defer r.m.RUnlock()
 	for _, read := range long.Reads {
-		view, _ := r.m.Space().Resume(read.Late.Kept)
+		view, _ := r.m.Space().Resume(read.Deferred.Pinned)
 		var call command.ReadCall
 		call.Reset(read.Args, &view, resp.RESP2)
 		if n, _ := r.m.RunRead(&call, read.Spec).Integer(); n != 4000 {
@@ -91,7 +91,7 @@ func TestLongReadsOfBlockAreDeferred(t *testing.T) {
 	}
 }
 
-// TestLimitRollsBackBlock: in the log and on a fork, and whichever limit it is.
+// TestLimitRollsBackBlock checks every limit, in apply and on a scratch store.
 func TestLimitRollsBackBlock(t *testing.T) {
 	for _, c := range [][]string{
 		{"script-steps-max 10000", "EVAL redis.call('set','k','2');for/i=1,1e9/do/end 0"},
@@ -106,11 +106,11 @@ func TestLimitRollsBackBlock(t *testing.T) {
 			ops = append(ops, Op{Args: args})
 		}
 		request := AppendMulti(nil, nil, ops)
-		for way, run := range map[string]func(r *forkRig) string{
-			"in the log": func(r *forkRig) string { reply, _ := r.propose(request, nil); return reply },
-			"on a fork":  func(r *forkRig) string { return r.beside(request, true) },
+		for way, run := range map[string]func(r *scratchRig) string{
+			"in the log": func(r *scratchRig) string { reply, _ := r.propose(request, nil); return reply },
+			"on a fork":  func(r *scratchRig) string { return r.runInBackground(request, true) },
 		} {
-			r := newForkRig(newReplica(t), "SET k 1", "SADD s a b c d e", " CONFIG "+c[0])
+			r := newScratchRig(newReplica(t), "SET k 1", "SADD s a b c d e", " CONFIG "+c[0])
 			before := r.m.Space().Store.Revision()
 			got, limit := run(r), strings.Fields(c[0])[0]
 			if !strings.HasPrefix(got, "-EXECABORT") || !strings.Contains(got, limit) || strings.Count(got, "\n") != 1 {
@@ -125,7 +125,7 @@ func TestLimitRollsBackBlock(t *testing.T) {
 
 // TestLongElementsKeepTheChain: the rows of a request with megabytes of elements are those that all versions write.
 func TestLongElementsKeepTheChain(t *testing.T) {
-	r := newForkRig(newReplica(t), "RPUSH l"+numbered(300, "%010000d"), "SADD s"+numbered(300, "%010000d"))
+	r := newScratchRig(newReplica(t), "RPUSH l"+numbered(300, "%010000d"), "SADD s"+numbered(300, "%010000d"))
 	r.propose(blockOf("COPY s d", "SET k v", "LSET l 1 short", "SREM s "+strings.Repeat("0", 10_000)), nil)
 	if got, want := r.summary(), "revision 3, log time 1000, chain 4e3bfb272e9f3dd4, content at 3 a9eb05fc879a13ef"; got != want {
 		t.Errorf("%s, want %s", got, want)

@@ -150,7 +150,7 @@ func TestHistoryWithinOneRevision(t *testing.T) {
 	r.expect(r.do("HISTORY l"), tooSlow)
 }
 
-// TestGapsAreZeros: a write behind the end of a string shows nothing of what its memory held before.
+// TestGapsAreZeros checks that a write beyond the end of a string does not expose what its memory held before.
 func TestGapsAreZeros(t *testing.T) {
 	for _, n := range []int{100, 5000, 20_000, 100_000} {
 		r := newTypedRig(t, NewestSemantics)
@@ -182,12 +182,12 @@ func TestStepsWithoutReply(t *testing.T) {
 		ops = append(ops, Op{Args: words(line)})
 	}
 	for _, version := range []uint64{release3, NewestSemantics} {
-		passes := func(steps int, heard bool) bool {
+		passes := func(steps int, withReply bool) bool {
 			r := newWorkRig(t, version)
 			for _, line := range []string{"XADD x 1 f v", "XADD x 2 f " + strings.Repeat("v", 1000), "XGROUP CREATE x g 0"} {
 				r.do(line)
 			}
-			if r.do(fmt.Sprint(" CONFIG request-steps-max ", steps)); heard {
+			if r.do(fmt.Sprint(" CONFIG request-steps-max ", steps)); withReply {
 				r.multi(nil, lines...)
 			} else {
 				r.apply(SealBatch(nil, r.header(1), AppendMulti(nil, nil, ops)))
@@ -213,7 +213,7 @@ func TestPatternsCountSteps(t *testing.T) {
 // TestRepliesToWrites: those of a block are bounded, and those of a batch. Short ones are always made.
 func TestRepliesToWrites(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
-	r.o.ReplyMax, r.o.RepliesMax = func() int64 { return 3000 }, 1000
+	r.o.ReplyMax, r.o.BatchReplyBytesMax = func() int64 { return 3000 }, 1000
 	r.reopen()
 	value := strings.Repeat("x", 2000)
 	r.do("SET k " + value)
@@ -236,13 +236,13 @@ func TestLongElementsCountTwice(t *testing.T) {
 func TestReadsWithoutTheLockHaveMoreSteps(t *testing.T) {
 	r := newTypedRig(t, NewestSemantics)
 	r.do("ZADD z" + numbered(3000, "1 m%d"))
-	r.do(" CONFIG " + keyspace.MemoryOf(1) + " 1000000") // 100 million steps
+	r.do(" CONFIG " + keyspace.MemberMemoryDirective(1) + " 1000000") // 100 million steps
 	r.m.RLock()
 	defer r.m.RUnlock()
 	// The walk keeps the lock for its first thousand members.
 	for sources, refused := range map[int]bool{600: false, 1400: true} {
 		view, args := r.m.View(0, 0, true), words(fmt.Sprint("ZINTERCARD ", sources, strings.Repeat(" z", sources)))
-		view.Pauses = true
+		view.MayPause = true
 		var call command.ReadCall
 		call.Reset(args, &view, resp.RESP2)
 		got := r.m.RunRead(&call, r.m.o.Table.Lookup(args[0]))

@@ -8,10 +8,10 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// depthMax is how many transactions may lie within each other. It is the most that etcd allows by default.
+// depthMax is how deeply transactions may be nested. It is the most that etcd allows by default.
 const depthMax = 129
 
-// spansMax is how many ranges a transaction may name. Each may pass deleted keys, which no budget can count, since members have different numbers of them.
+// spansMax is how many ranges a transaction may name. Each range may visit deleted keys, which no budget can count, because members have different numbers of them.
 const spansMax = 1024
 
 // Errors of Parse.
@@ -25,14 +25,14 @@ var (
 func Parse(words [][]byte, d Dialect) (*Txn, error) {
 	p := parser{words: words, at: 1, dialect: d}
 	t := p.txn(1)
-	t.spans = p.spans > 0
+	t.hasRanges = p.spans > 0
 	if p.at < len(words) {
 		p.fail(ErrSyntax)
 	}
 	return t, p.err
 }
 
-// parser takes words off the front. After an error there are none left.
+// parser consumes words from left to right. After an error no words are left.
 type parser struct {
 	words   [][]byte
 	at      int
@@ -46,13 +46,13 @@ func (p *parser) txn(depth int) *Txn {
 		p.fail(ErrDeep)
 	}
 	t := &Txn{}
-	for one := p.takes("IF"); one || p.takes("IFRANGE"); one = p.takes("IF") {
+	for one := p.accept("IF"); one || p.accept("IFRANGE"); one = p.accept("IF") {
 		t.compares = append(t.compares, p.compare(one))
 	}
-	if p.takes("THEN") {
+	if p.accept("THEN") {
 		t.then = p.steps(depth)
 	}
-	if p.takes("ELSE") {
+	if p.accept("ELSE") {
 		t.otherwise = p.steps(depth)
 	}
 	return t
@@ -75,23 +75,23 @@ func (p *parser) steps(depth int) (list []step) {
 	for {
 		s := step{at: p.at + 1}
 		switch {
-		case p.takes("SET"):
+		case p.accept("SET"):
 			s.kind, s.span, s.value = set, p.span(true), p.word()
-		case p.takes("GET"):
+		case p.accept("GET"):
 			s.kind, s.span = get, p.span(true)
-		case p.takes("RANGE"):
+		case p.accept("RANGE"):
 			s.kind, s.span = get, p.span(false)
-		case p.takes("COUNT"):
+		case p.accept("COUNT"):
 			s.kind, s.span = count, p.span(false)
-		case p.takes("DEL"):
+		case p.accept("DEL"):
 			s.kind, s.span = del, p.span(true)
-		case p.takes("DELRANGE"):
+		case p.accept("DELRANGE"):
 			s.kind, s.span = del, p.span(false)
-		case p.takes("TXN"):
+		case p.accept("TXN"):
 			s.kind, s.txn = nested, p.txn(depth+1)
 			oneOf(p, "END")
-		case p.dialect == OfEtcd && p.takes("KEPT"):
-			s.kind, s.number = kept, p.positive()
+		case p.dialect == EtcdDialect && p.accept("KEPT"):
+			s.kind, s.number = checkRevision, p.positive()
 		default:
 			return list
 		}
@@ -103,15 +103,15 @@ func (p *parser) steps(depth int) (list []step) {
 func (p *parser) options(s *step) {
 	for {
 		switch {
-		case s.kind == get && p.takes("LIMIT"), s.kind == set && !s.keepTTL && p.takes("LEASE"):
+		case s.kind == get && p.accept("LIMIT"), s.kind == set && !s.keepTTL && p.accept("LEASE"):
 			s.number = p.positive()
-		case s.kind == get && p.takes("NOVALUES"):
+		case s.kind == get && p.accept("NOVALUES"):
 			s.noValues = true
-		case s.kind == set && s.number == 0 && p.takes("KEEPTTL"):
+		case s.kind == set && s.number == 0 && p.accept("KEEPTTL"):
 			s.keepTTL = true
-		case s.kind == set && p.takes("KEEPVALUE"):
+		case s.kind == set && p.accept("KEEPVALUE"):
 			s.keepValue = true
-		case (s.kind == set || s.kind == del) && p.takes("PREV"):
+		case (s.kind == set || s.kind == del) && p.accept("PREV"):
 			s.prev = true
 		default:
 			return
@@ -129,8 +129,8 @@ func (p *parser) span(one bool) keyspace.KeySpan {
 	return keyspace.KeySpan{From: p.word(), To: p.word()}
 }
 
-// takes consumes the next word if it is the keyword, in any case.
-func (p *parser) takes(keyword string) bool {
+// accept consumes the next word if it is the keyword, in any case.
+func (p *parser) accept(keyword string) bool {
 	if p.at >= len(p.words) || len(p.words[p.at]) != len(keyword) {
 		return false
 	}
@@ -148,7 +148,7 @@ func (p *parser) takes(keyword string) bool {
 
 func oneOf[W ~string](p *parser, keywords ...W) W {
 	for _, w := range keywords {
-		if p.takes(string(w)) {
+		if p.accept(string(w)) {
 			return w
 		}
 	}
@@ -206,7 +206,7 @@ func (t *Txn) Uses(dst []acl.Use) []acl.Use {
 			add(s.at, s.span, acl.ReadKey)
 		case s.prev:
 			add(s.at, s.span, acl.ReadKey|acl.WriteKey)
-		case s.kind != kept:
+		case s.kind != checkRevision:
 			add(s.at, s.span, acl.WriteKey)
 		}
 	}

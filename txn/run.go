@@ -8,20 +8,19 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Run makes all compares, those of nested transactions too, and then takes the steps. After an error the caller has to roll back. If heard is
-// false, no client waits for the reply, and Run builds none.
+// Run evaluates all compares, including those of nested transactions, and then executes the steps. After an error the caller has to roll back. If wantsReply is false, no client waits for the reply, and Run builds none.
 //
-// The reply is 1 if the compares held or else 0, the list of the steps' replies, and the newest revision:
+// The reply is 1 if the compares succeeded or else 0, the list of the steps' replies, and the newest revision:
 //
 //	GET, RANGE, a step with PREV    a list of entries
 //	COUNT, DEL, DELRANGE            the number of keys
 //	SET, KEPT                       OK
 //	TXN                             a reply like this one
-func (t *Txn) Run(tx *keyspace.Tx, d Dialect, heard bool) (resp.Value, error) {
-	if t.spans && tx.Slots() != nil {
+func (t *Txn) Run(tx *keyspace.Tx, d Dialect, wantsReply bool) (resp.Value, error) {
+	if t.hasRanges && tx.Slots() != nil {
 		return resp.None, keyspace.ErrSpanInShard
 	}
-	r := runner{tx, d, heard}
+	r := runner{tx, d, wantsReply}
 	if err := r.decide(t); err != nil {
 		return resp.None, err
 	}
@@ -35,13 +34,13 @@ func Entry(it *mvcc.Item, key []byte, value resp.Value) resp.Value {
 }
 
 type runner struct {
-	tx      *keyspace.Tx
-	dialect Dialect
-	heard   bool
+	tx         *keyspace.Tx
+	dialect    Dialect
+	wantsReply bool
 }
 
 func (t *Txn) branch() []step {
-	if t.holds {
+	if t.succeeded {
 		return t.then
 	}
 	return t.otherwise
@@ -49,20 +48,20 @@ func (t *Txn) branch() []step {
 
 // decide chooses the branch of a transaction, and of the transactions in that branch.
 func (r runner) decide(t *Txn) error {
-	t.holds = true
-	for i := 0; i < len(t.compares) && t.holds; i++ {
+	t.succeeded = true
+	for i := 0; i < len(t.compares) && t.succeeded; i++ {
 		c := &t.compares[i]
 		if err := r.checkType(c.Span); err != nil {
 			return err
 		}
-		t.holds = c.HoldsForNone()
+		t.succeeded = c.HoldsForNone()
 		r.tx.Strings(c.Span, func(it *mvcc.Item) bool {
 			if c.Field == Value {
-				r.tx.Copies(it.Len) // it may come from the disk
+				r.tx.ChargeCopy(it.Len) // it may come from the disk
 				it.Value = r.tx.Value(*it)
 			}
-			t.holds = c.Holds(it)
-			return t.holds
+			t.succeeded = c.Holds(it)
+			return t.succeeded
 		})
 	}
 	for _, s := range t.branch() {
@@ -77,7 +76,7 @@ func (r runner) decide(t *Txn) error {
 }
 
 func (r runner) checkType(s keyspace.KeySpan) error {
-	if r.dialect == OfRedis && s.One {
+	if r.dialect == RedisDialect && s.One {
 		if it, ok := r.tx.Lookup(s.From); ok && it.Type != mvcc.String {
 			return keyspace.ErrWrongType
 		}
@@ -92,18 +91,18 @@ func (r runner) run(t *Txn) (resp.Value, error) {
 		if err != nil {
 			return resp.None, err
 		}
-		if r.heard {
+		if r.wantsReply {
 			replies = append(replies, v)
 		}
 	}
-	if !r.heard {
+	if !r.wantsReply {
 		return resp.OK(), nil
 	}
-	held := resp.Int(0)
-	if t.holds {
-		held = resp.Int(1)
+	succeeded := resp.Int(0)
+	if t.succeeded {
+		succeeded = resp.Int(1)
 	}
-	return resp.Array(held, resp.Array(replies...), resp.Int(int64(r.tx.Reached()))), nil
+	return resp.Array(succeeded, resp.Array(replies...), resp.Int(int64(r.tx.LatestRevision()))), nil
 }
 
 func (r runner) step(s *step) (v resp.Value, err error) {
@@ -129,8 +128,8 @@ func (r runner) step(s *step) (v resp.Value, err error) {
 		v = resp.Int(r.delete(s.span))
 	case nested:
 		v, err = r.run(s.txn)
-	case kept:
-		v, err = resp.OK(), r.tx.KeptForEtcd(uint64(s.number))
+	case checkRevision:
+		v, err = resp.OK(), r.tx.CheckEtcdRevision(uint64(s.number))
 	}
 	if s.prev {
 		v = before
@@ -138,8 +137,7 @@ func (r runner) step(s *step) (v resp.Value, err error) {
 	return v, err
 }
 
-// entries returns copies of the first strings of a span, since later steps may change them. A limit of 0 is none. Every member counts their size, so
-// that all refuse a reply that is too large.
+// entries returns copies of the first strings of a span, because later steps may change them. A limit of 0 means no limit. Every member counts their size, so that all refuse a reply that is too large.
 func (r runner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Value {
 	var list []resp.Value
 	r.tx.Strings(s, func(it *mvcc.Item) bool {
@@ -147,7 +145,7 @@ func (r runner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Val
 		if !noValues {
 			size += it.Len
 		}
-		if r.tx.CountEntry(size); r.heard {
+		if r.tx.ChargeEntry(size); r.wantsReply {
 			value := resp.Null()
 			if !noValues {
 				value = resp.Bulk(bytes.Clone(r.tx.Value(*it)))
@@ -162,7 +160,7 @@ func (r runner) entries(s keyspace.KeySpan, limit int64, noValues bool) resp.Val
 
 func (r runner) set(s *step) error {
 	key, value := s.span.From, s.value
-	if s.keepValue || s.keepTTL && r.dialect == OfEtcd {
+	if s.keepValue || s.keepTTL && r.dialect == EtcdDialect {
 		it, ok := r.tx.Lookup(key)
 		if !ok || it.Type != mvcc.String {
 			return keyspace.ErrNoKey
@@ -182,7 +180,7 @@ func (r runner) set(s *step) error {
 func (r runner) delete(s keyspace.KeySpan) int64 {
 	var keys [][]byte
 	r.tx.Strings(s, func(it *mvcc.Item) bool {
-		r.tx.CountEntry(len(it.Key))
+		r.tx.ChargeEntry(len(it.Key))
 		keys = append(keys, bytes.Clone(it.Key))
 		return true
 	})

@@ -1,10 +1,10 @@
-// Package txn is a transaction in the manner of etcd: compares, the steps to take if all hold, and the steps to take otherwise. It works on strings.
+// Package txn implements transactions in the style of etcd: compares, the steps to execute if all succeed, and the steps to execute otherwise. It works on strings.
 //
-// Redis' clients send it as the command TXN. Each write of etcd's clients goes into the log in the same words:
+// Redis clients send a transaction as the command TXN. Each write of an etcd client goes into the log in the same syntax:
 //
 //	IF lock CREATE = 0  THEN SET lock me LEASE 7  ELSE GET lock
 //
-// The package belongs to the core: what it does follows from the log alone.
+// The package is part of the deterministic core: its behavior depends only on the log.
 package txn
 
 import (
@@ -15,31 +15,31 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// Dialect tells which kind of client has sent a transaction.
+// Dialect identifies the kind of client that has sent a transaction.
 type Dialect uint8
 
 const (
-	OfRedis Dialect = iota + 1 // to name a key of another type is an error, except in SET
-	OfEtcd                     // such a key counts as absent, and there is the step KEPT
+	RedisDialect Dialect = iota + 1 // naming a key of another type is an error, except in SET
+	EtcdDialect                     // a key of another type counts as absent, and the step KEPT is available
 )
 
 // Txn is a parsed transaction. Its byte strings alias the words. It can run once.
 type Txn struct {
 	compares        []Compare
 	then, otherwise []step
-	spans           bool // it names a range somewhere; set only for the outermost
-	holds           bool // the outcome of the compares
+	hasRanges       bool // it names a range somewhere; set only for the outermost
+	succeeded       bool // the outcome of the compares
 }
 
 type stepKind uint8
 
 const (
-	get    stepKind = iota + 1 // GET key, RANGE from to
-	count                      // COUNT from to
-	set                        // SET key value
-	del                        // DEL key, DELRANGE from to
-	nested                     // TXN ... END
-	kept                       // KEPT revision: the transaction fails unless etcd's clients can read that revision
+	get           stepKind = iota + 1 // GET key, RANGE from to
+	count                             // COUNT from to
+	set                               // SET key value
+	del                               // DEL key, DELRANGE from to
+	nested                            // TXN ... END
+	checkRevision                     // KEPT revision: the transaction fails unless etcd's clients can read that revision
 )
 
 type step struct {

@@ -10,28 +10,28 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Limits of one read from the log of changes. A revision is never split across reads, so a read can exceed blockMost and blockBytes.
+// Limits of one read from the change feed. A revision is never split across reads, so a read can exceed blockChangesMax and blockBytesMax.
 const (
-	blockMost  = 1000
-	blockBytes = 256 << 10
-	textMax    = math.MaxUint32 / 2 // bytes of a block's Text: the offsets in Change have 32 bits
+	blockChangesMax = 1000
+	blockBytesMax   = 256 << 10
+	textMax         = math.MaxUint32 / 2 // bytes of a block's Text: the offsets in Change have 32 bits
 )
 
-// BehindAll returns the position after the last change of a main revision.
-func BehindAll(main uint64) mvcc.Revision { return mvcc.Revision{Main: main, Sub: math.MaxUint32} }
+// EndOf returns the position after the last change of a main revision.
+func EndOf(main uint64) mvcc.Revision { return mvcc.Revision{Main: main, Sub: math.MaxUint32} }
 
-// read reads the next changes after a revision from the store. At the end of the log it returns a block without changes.
-func (l *Log) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, error) {
-	b := &Block{After: after, Olds: r.Old}
-	r.Score = resp.FormatDouble
-	most := int64(textMax)
+// read reads the next changes after a revision from the store. At the end of the feed it returns a block without changes.
+func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, error) {
+	b := &Block{After: after, HasOldValues: r.WithOld}
+	r.AppendScore = resp.FormatDouble
+	textLimit := int64(textMax)
 	if limit := l.ReplyMax(); limit > 0 {
-		most = min(most, limit)
+		textLimit = min(textLimit, limit)
 	}
-	err := l.Beside(func(space *keyspace.Space) (err error) {
-		b.To, err = r.Read(space, after, blockMost, blockBytes, func(c *keyspace.Change) error {
+	err := l.WithSpace(func(space *keyspace.Space) (err error) {
+		b.To, err = r.Read(space, after, blockChangesMax, blockBytesMax, func(c *keyspace.Change) error {
 			addChange(b, c)
-			if int64(len(b.Text)) > most {
+			if int64(len(b.Text)) > textLimit {
 				return command.ReplyTooLong
 			}
 			return nil
@@ -43,21 +43,21 @@ func (l *Log) read(r *keyspace.ChangeReader, after mvcc.Revision) (*Block, error
 
 // addChange adds a change to a block. It encodes the fields as they are sent to clients.
 func addChange(b *Block, c *keyspace.Change) {
-	w := Change{Rev: c.Rev, Database: c.Database, With: c.With, Swap: c.Swaps(), Whole: c.Key == nil, All: c.Everywhere(), Head: uint32(len(b.Text)), Heads: 2}
+	w := Change{Rev: c.Rev, Database: c.Database, OtherDatabase: c.SwappedWith, Swap: c.IsSwap(), WholeDatabase: c.Key == nil, AllDatabases: c.AffectsAllDatabases(), Head: uint32(len(b.Text)), HeadFields: 2}
 	b.Text = appendField(b.Text, "op", []byte(c.Op))
 	b.Text = appendField(b.Text, "db", strconv.AppendUint(nil, uint64(c.Database), 10))
-	if !w.Whole {
-		w.Heads++
+	if !w.WholeDatabase {
+		w.HeadFields++
 		b.Text = appendField(b.Text, "key", c.Key)
 		w.KeyEnd = uint32(len(b.Text) - len("\r\n"))
 		w.KeyAt = w.KeyEnd - uint32(len(c.Key))
 	}
-	w.Body, w.Bodies = uint32(len(b.Text)), uint32(len(c.Fields))
+	w.Body, w.BodyFields = uint32(len(b.Text)), uint32(len(c.Fields))
 	for _, f := range c.Fields {
 		b.Text = appendField(b.Text, f.Name, f.Value)
 	}
 	if w.Old = uint32(len(b.Text)); c.Old != nil {
-		w.Olds = 1
+		w.OldFields = 1
 		b.Text = appendField(b.Text, "old", c.Old)
 	}
 	w.End = uint32(len(b.Text))
@@ -70,15 +70,15 @@ func appendField(dst []byte, name string, value []byte) []byte {
 
 // appendChange appends a change as a stream entry: the id, and the fields that the options of the name select.
 func appendChange(dst []byte, n *Name, b *Block, c *Change) []byte {
-	fields, end := c.Heads+c.Bodies, c.Old
+	fields, end := c.HeadFields+c.BodyFields, c.Old
 	if n.Keys {
-		fields, end = c.Heads, c.Body
-		if c.Whole {
-			fields, end = c.Heads+c.Bodies, c.Old // the body names the other database of a swap, or slots
+		fields, end = c.HeadFields, c.Body
+		if c.WholeDatabase {
+			fields, end = c.HeadFields+c.BodyFields, c.Old // the body names the other database of a swap, or slots
 		}
 	}
 	if n.Prev {
-		fields += c.Olds
+		fields += c.OldFields
 	}
 	dst = appendEntryHead(dst, c.Rev, int(fields))
 	dst = append(dst, b.Text[c.Head:end]...)
@@ -89,14 +89,14 @@ func appendChange(dst []byte, n *Name, b *Block, c *Change) []byte {
 }
 
 func appendEntryHead(dst []byte, id mvcc.Revision, fields int) []byte {
-	var room [32]byte
+	var buf [32]byte
 	dst = resp.AppendHeader(dst, '*', 2)
-	name := strconv.AppendUint(room[:0], id.Main, 10)
+	name := strconv.AppendUint(buf[:0], id.Main, 10)
 	name = strconv.AppendUint(append(name, '-'), uint64(id.Sub), 10)
 	return resp.AppendHeader(resp.AppendBulk(dst, name), '*', 2*fields)
 }
 
-// appendProgress appends a progress entry. It tells the client that the log was read up to id, and that the client has all matching changes up to there.
+// appendProgress appends a progress entry. It tells the client that the feed was read up to id, and that the client has all matching changes up to there.
 func appendProgress(dst []byte, id mvcc.Revision) []byte {
 	return appendField(appendEntryHead(dst, id, 1), "op", []byte("progress"))
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// Name is the parsed form of the special key that a client passes in place of a stream's key, to read the log of changes:
+// Name is the parsed form of the special key that a client passes instead of a stream's key, to read the change feed:
 //
 //	__changes__                          all changes
 //	__changes+prev+progress__            all changes with previous values, and progress entries
@@ -26,7 +26,7 @@ const (
 	nameEnd    = "__"
 )
 
-// IsName reports whether a key names the log of changes. It checks only how the key begins. Parse checks the whole key.
+// IsName reports whether a key names the change feed. It checks only how the key begins. Parse checks the whole key.
 func IsName(key []byte) bool {
 	rest, ok := bytes.CutPrefix(key, []byte(namePrefix))
 	return ok && (bytes.HasPrefix(rest, []byte(nameEnd)) || bytes.HasPrefix(rest, []byte("+")))
@@ -35,8 +35,8 @@ func IsName(key []byte) bool {
 // Parse parses a key as a Name. ok is false if the key is not valid. The Name refers to the memory of key, which must not change afterwards.
 func Parse(key []byte) (n Name, ok bool) {
 	rest, ok := bytes.CutPrefix(key, []byte(namePrefix))
-	options, rest, ended := bytes.Cut(rest, []byte(nameEnd))
-	if !ok || !ended || len(options) > 0 && options[0] != '+' {
+	options, rest, terminated := bytes.Cut(rest, []byte(nameEnd))
+	if !ok || !terminated || len(options) > 0 && options[0] != '+' {
 		return n, false
 	}
 	if len(options) > 0 {
@@ -55,12 +55,12 @@ func Parse(key []byte) (n Name, ok bool) {
 	}
 	n.anyDatabase = true
 	if len(rest) > 0 && rest[0] == '@' {
-		number, behind, ended := bytes.Cut(rest[1:], []byte(nameEnd))
+		number, after, terminated := bytes.Cut(rest[1:], []byte(nameEnd))
 		db, err := strconv.ParseUint(string(number), 10, 31)
-		if !ended || err != nil {
+		if !terminated || err != nil {
 			return n, false
 		}
-		n.anyDatabase, n.database, rest = false, uint32(db), behind
+		n.anyDatabase, n.database, rest = false, uint32(db), after
 	}
 	n.anyKey = len(rest) == 0
 	if !n.anyKey {
@@ -91,13 +91,13 @@ func (f *Filter) Pattern() []byte {
 	return f.pattern
 }
 
-// wants reports whether the filter selects a change of the block. A change of a whole database matches every pattern, because the database may have had
+// selects reports whether the filter selects a change of the block. A change of a whole database matches every pattern, because the database may have had
 // keys that match.
-func (f *Filter) wants(b *Block, c *Change, e *effort) bool {
-	if !f.anyDatabase && !c.All && c.Database != f.database && !(c.Swap && c.With == f.database) {
+func (f *Filter) selects(b *Block, c *Change, e *readBudget) bool {
+	if !f.anyDatabase && !c.AllDatabases && c.Database != f.database && !(c.Swap && c.OtherDatabase == f.database) {
 		return false
 	}
-	if f.anyKey || c.Whole {
+	if f.anyKey || c.WholeDatabase {
 		return true
 	}
 	key := b.Text[c.KeyAt:c.KeyEnd]

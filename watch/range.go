@@ -10,19 +10,19 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Found holds the encoded entries of a range, in the order of the reply.
-type Found struct {
+// Entries holds the encoded entries of a range, in the order of the reply.
+type Entries struct {
 	text []byte
 	ends []int    // end of each entry in text
 	main []uint64 // main revision of each entry
 }
 
-func (f *Found) add(main uint64, entry []byte) {
+func (f *Entries) add(main uint64, entry []byte) {
 	f.text = append(f.text, entry...)
 	f.main, f.ends = append(f.main, main), append(f.ends, len(f.text))
 }
 
-func (f *Found) entry(i int) []byte {
+func (f *Entries) entry(i int) []byte {
 	from := 0
 	if i > 0 {
 		from = f.ends[i-1]
@@ -31,12 +31,12 @@ func (f *Found) entry(i int) []byte {
 }
 
 // Value returns the entries as an array.
-func (f *Found) Value() resp.Value {
+func (f *Entries) Value() resp.Value {
 	return resp.Raw(append(resp.AppendHeader(nil, '*', len(f.ends)), f.text...))
 }
 
 // First returns the first entry, or null if there are no entries.
-func (f *Found) First() resp.Value {
+func (f *Entries) First() resp.Value {
 	if len(f.ends) == 0 {
 		return resp.Null()
 	}
@@ -44,77 +44,77 @@ func (f *Found) First() resp.Value {
 }
 
 // full reports whether the range ends before an entry of the revision main. It ends after count entries, but never within a revision.
-func (f *Found) full(count int, main uint64) bool {
+func (f *Entries) full(count int, main uint64) bool {
 	n := len(f.ends)
 	return n >= count && f.main[n-1] != main
 }
 
-// Between returns the entries of the changes from asked.From to asked.To, both included. If down is set, the newest entry comes first.
-func (l *Log) Between(name Name, asked command.RangeAsked, down bool) (*Found, error) {
+// Between returns the entries of the changes from asked.From to asked.To, both included. If reverse is set, the newest entry comes first.
+func (l *Feed) Between(name Name, asked command.XRangeArgs, reverse bool) (*Entries, error) {
 	v := &nameRead{Name: name}
 	now, compacted := l.Revisions()
 	if asked.To.Main > now {
-		asked.To = BehindAll(now)
+		asked.To = EndOf(now)
 	}
 	if asked.From == (mvcc.Revision{}) { // begin with the oldest change that is not compacted
 		asked.From.Main = compacted + 1
 	}
 	switch {
 	case asked.From.Compare(asked.To) > 0:
-		return &Found{}, nil
-	case down:
-		return l.backward(v, asked, &effort{})
+		return &Entries{}, nil
+	case reverse:
+		return l.backward(v, asked, &readBudget{})
 	}
-	return l.forward(v, asked, &effort{})
+	return l.forward(v, asked, &readBudget{})
 }
 
-func (l *Log) forward(v *nameRead, asked command.RangeAsked, e *effort) (*Found, error) {
+func (l *Feed) forward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*Entries, error) {
 	var reader keyspace.ChangeReader
-	found := &Found{}
-	if v.known = asked.From; asked.From.Sub > 0 {
-		v.known.Sub--
+	found := &Entries{}
+	if v.readUpTo = asked.From; asked.From.Sub > 0 {
+		v.readUpTo.Sub--
 	} else {
-		v.known = BehindAll(max(asked.From.Main, 1) - 1)
+		v.readUpTo = EndOf(max(asked.From.Main, 1) - 1)
 	}
-	for v.known.Compare(asked.To) < 0 {
+	for v.readUpTo.Compare(asked.To) < 0 {
 		b, err := l.find(&reader, v)
 		if err != nil || b == nil {
 			return found, err
 		}
-		list := b.Behind(v.known)
+		list := b.ChangesAfter(v.readUpTo)
 		for i := range list {
 			c := &list[i]
 			if c.Rev.Compare(asked.To) > 0 || found.full(asked.Count, c.Rev.Main) {
 				return found, nil
 			}
-			if v.wants(b, c, e) {
+			if v.selects(b, c, e) {
 				found.add(c.Rev.Main, appendChange(nil, &v.Name, b, c))
 			}
-			if e.spent() {
+			if e.exhausted() {
 				return nil, keyspace.ErrTooSlow
 			}
 		}
-		if v.known = BehindAll(b.To); l.tooLong(len(found.text)) {
+		if v.readUpTo = EndOf(b.To); l.tooLong(len(found.text)) {
 			return nil, command.ReplyTooLong
 		}
-		if l.ended() {
-			return nil, errEnded
+		if l.isClosed() {
+			return nil, errClosed
 		}
 	}
 	return found, nil
 }
 
-// Sizes of the windows in which XREVRANGE reads the log backward, in revisions.
+// Sizes of the windows in which XREVRANGE reads the feed backward, in revisions.
 const (
-	backFirst = 64
-	backMost  = 16 << 10
+	reverseWindowMin = 64
+	reverseWindowMax = 16 << 10
 )
 
-// backward returns the entries of a range, the newest first. The log can only be read forward, so backward reads it in windows, beginning with the newest.
-func (l *Log) backward(v *nameRead, asked command.RangeAsked, e *effort) (*Found, error) {
-	found := &Found{}
-	part := command.RangeAsked{To: asked.To, Count: math.MaxInt}
-	for window := uint64(max(backFirst, min(asked.Count, backMost))); ; window = min(2*window, backMost) {
+// backward returns the entries of a range, the newest first. The feed can only be read forward, so backward reads it in windows, beginning with the newest.
+func (l *Feed) backward(v *nameRead, asked command.XRangeArgs, e *readBudget) (*Entries, error) {
+	found := &Entries{}
+	part := command.XRangeArgs{To: asked.To, Count: math.MaxInt}
+	for window := uint64(max(reverseWindowMin, min(asked.Count, reverseWindowMax))); ; window = min(2*window, reverseWindowMax) {
 		part.From = mvcc.Revision{Main: part.To.Main - min(part.To.Main, window-1)}
 		if part.From.Compare(asked.From) < 0 {
 			part.From = asked.From
@@ -135,9 +135,9 @@ func (l *Log) backward(v *nameRead, asked command.RangeAsked, e *effort) (*Found
 		case l.tooLong(len(found.text)):
 			return nil, command.ReplyTooLong
 		}
-		err = l.Beside(func(space *keyspace.Space) error { // a shard passes over millions of revisions when it takes slots
+		err = l.WithSpace(func(space *keyspace.Space) error { // a shard skips millions of revisions when it imports slots
 			last, err := space.Store.ChangedUpTo(part.From.Main - 1)
-			part.To = BehindAll(max(last, asked.From.Main))
+			part.To = EndOf(max(last, asked.From.Main))
 			return err
 		})
 		if err != nil {
@@ -147,14 +147,14 @@ func (l *Log) backward(v *nameRead, asked command.RangeAsked, e *effort) (*Found
 }
 
 // tooLong reports whether n bytes exceed the largest size of a reply.
-func (l *Log) tooLong(n int) bool {
+func (l *Feed) tooLong(n int) bool {
 	limit := l.ReplyMax()
 	return limit > 0 && int64(n) > limit
 }
 
 // Revisions returns the newest main revision and the compacted main revision. Both are 0 if there is no state.
-func (l *Log) Revisions() (now, compacted uint64) {
-	_ = l.Beside(func(space *keyspace.Space) error {
+func (l *Feed) Revisions() (now, compacted uint64) {
+	_ = l.WithSpace(func(space *keyspace.Space) error {
 		now, compacted = space.Store.Revision(), space.Store.Compacted()
 		return nil
 	})
@@ -162,12 +162,12 @@ func (l *Log) Revisions() (now, compacted uint64) {
 }
 
 // Last returns the revision of the last change in a main revision.
-func (l *Log) Last(main uint64) (last mvcc.Revision, err error) {
+func (l *Feed) Last(main uint64) (last mvcc.Revision, err error) {
 	last.Main = main
 	if main == 0 {
 		return last, nil
 	}
-	err = l.Beside(func(space *keyspace.Space) (err error) {
+	err = l.WithSpace(func(space *keyspace.Space) (err error) {
 		last.Sub, err = space.Store.LastOf(main)
 		return err
 	})

@@ -17,10 +17,10 @@ func block(after, to uint64, changes ...string) *Block {
 	for i, text := range changes {
 		db, key, keyed := strings.Cut(text, ":")
 		db, with, swap := strings.Cut(db, "/")
-		c := Change{Rev: mvcc.Revision{Main: after + 1, Sub: uint32(i)}, Swap: swap, Whole: !keyed, KeyAt: uint32(len(b.Text))}
+		c := Change{Rev: mvcc.Revision{Main: after + 1, Sub: uint32(i)}, Swap: swap, WholeDatabase: !keyed, KeyAt: uint32(len(b.Text))}
 		n, _ := strconv.Atoi(db)
 		m, _ := strconv.Atoi(with)
-		c.Database, c.With = uint32(n), uint32(m)
+		c.Database, c.OtherDatabase = uint32(n), uint32(m)
 		b.Text = append(b.Text, key...)
 		c.KeyEnd = uint32(len(b.Text))
 		b.List = append(b.List, c)
@@ -71,7 +71,7 @@ func TestNames(t *testing.T) {
 		}
 		var wants []string
 		for i, text := range []string{"0:user:7", "1:user:7", "0:us", "0:", "2", "0/3"} {
-			if n.wants(b, &b.List[i], &effort{}) {
+			if n.selects(b, &b.List[i], &readBudget{}) {
 				wants = append(wants, text)
 			}
 		}
@@ -84,17 +84,17 @@ func TestNames(t *testing.T) {
 // TestRing compares a ring with a list of all blocks that it was ever given. Find must return the right block, and must find the newest ones.
 func TestRing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	r := Ring{Room: 5000}
+	r := Ring{Capacity: 5000}
 	var all []*Block
 	end := uint64(0)
 	for range 2000 {
 		switch rnd.IntN(50) {
 		case 0:
 			all, end = nil, rnd.Uint64N(1000)
-			r.Begin(end)
+			r.Reset(end)
 		default:
 			b := block(end, end+1+rnd.Uint64N(3), "0:"+strings.Repeat("k", rnd.IntN(1000)))
-			if b.Olds = rnd.IntN(2) == 0; rnd.IntN(100) == 0 {
+			if b.HasOldValues = rnd.IntN(2) == 0; rnd.IntN(100) == 0 {
 				b.Text = make([]byte, 6000)
 			}
 			r.Add(b)
@@ -108,17 +108,17 @@ func TestRing(t *testing.T) {
 			size += all[i].Size()
 			for _, after := range []mvcc.Revision{all[i].After, {Main: all[i].After.Main + 1, Sub: 3}, {Main: all[i].To, Sub: 0}} {
 				want := all[i]
-				if size > r.Room {
+				if size > r.Capacity {
 					want = nil
 				}
 				if got := r.Find(after, false); got != want {
 					t.Fatalf("behind %v the ring has %v, want %v", after, show(got), show(want))
 				}
-				if got := r.Find(after, true); want != nil && (got == want) != want.Olds {
+				if got := r.Find(after, true); want != nil && (got == want) != want.HasOldValues {
 					t.Fatalf("behind %v the ring has %v with old values", after, show(got))
 				}
 			}
-			if size > r.Room {
+			if size > r.Capacity {
 				break
 			}
 		}

@@ -128,7 +128,7 @@ func TestGenerators(t *testing.T) {
 				sent := 0
 				for seconds := 100 * time.Millisecond; sent < clients && seconds < time.Minute; seconds *= 4 { // on a busy machine the first may pass without a request
 					s = serve(t, c.answer)
-					j := job{write: c.write, addr: s.addr, clients: clients, keys: keys, conns: conns, by: by, seconds: seconds}
+					j := job{write: c.write, addr: s.addr, clients: clients, keys: keys, conns: conns, generator: by, seconds: seconds}
 					var err error
 					if r, err = (generator{job: j, wait: c.wait}).run(); err != nil {
 						t.Fatal(err)
@@ -195,8 +195,8 @@ func TestGeneratorFails(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			each(t, func(t *testing.T, by string, conns int) {
 				s := serve(t, c.answer)
-				j := job{write: true, addr: s.addr, clients: 3, keys: 10, conns: conns, by: by, seconds: 50 * time.Millisecond}
-				if r, err := (generator{job: j, patience: 50 * time.Millisecond}).run(); err == nil {
+				j := job{write: true, addr: s.addr, clients: 3, keys: 10, conns: conns, generator: by, seconds: 50 * time.Millisecond}
+				if r, err := (generator{job: j, drainTimeout: 50 * time.Millisecond}).run(); err == nil {
 					t.Errorf("no error, but %+v", r)
 				}
 			})
@@ -213,7 +213,7 @@ func TestGeneratorNobodyListens(t *testing.T) {
 	addr := l.Addr().String()
 	l.Close()
 	each(t, func(t *testing.T, by string, conns int) {
-		if r, err := (generator{job: job{addr: addr, clients: 1, keys: 1, conns: conns, by: by}}).run(); err == nil {
+		if r, err := (generator{job: job{addr: addr, clients: 1, keys: 1, conns: conns, generator: by}}).run(); err == nil {
 			t.Errorf("no error, but %+v", r)
 		}
 	})

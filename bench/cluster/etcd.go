@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	peerDistance = 10000 // between etcd's client port and that of its peers
+	peerPortOffset = 10000 // difference between etcd's client port and its peer port
 	// Defaults, except for a quota that a long run does not reach.
 	etcdCommand = "etcd --data-dir {dir} --initial-cluster-state new --initial-cluster-token bench --quota-backend-bytes 8589934592 --log-level warn"
 )
 
-// etcd is three nodes of etcd. A program of its own, etcdload, makes the load, so that etcd's client library stays out of this module.
+// etcd is a group of three etcd nodes. A separate program, etcdload, generates the load, so that etcd's client library stays out of this module.
 type etcd struct {
 	*trio
 	generator string // the binary
@@ -39,10 +39,10 @@ func formEtcd(o options, base string) (contender, error) {
 	}
 	var members []string
 	for i, port := range e.ports {
-		members = append(members, fmt.Sprintf("n%d=http://127.0.0.1:%d", i+1, port+peerDistance))
+		members = append(members, fmt.Sprintf("n%d=http://127.0.0.1:%d", i+1, port+peerPortOffset))
 	}
 	for i, port := range e.ports {
-		client, peer := "http://127.0.0.1:"+strconv.Itoa(port), "http://127.0.0.1:"+strconv.Itoa(port+peerDistance)
+		client, peer := "http://127.0.0.1:"+strconv.Itoa(port), "http://127.0.0.1:"+strconv.Itoa(port+peerPortOffset)
 		err := e.start(etcdCommand, false, "--name", "n"+strconv.Itoa(i+1), "--initial-cluster", strings.Join(members, ","),
 			"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer)
 		if err != nil {
@@ -81,7 +81,7 @@ func (e etcd) build() error {
 func (e etcd) addr(leader bool) (addr string, err error) {
 	err = process.Until(startMax, func() error {
 		for _, s := range e.srvs {
-			leads, err := e.leads(s.Addr)
+			leads, err := e.isLeader(s.Addr)
 			if err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ func (e etcd) addr(leader bool) (addr string, err error) {
 	return addr, err
 }
 
-func (etcd) leads(addr string) (bool, error) {
+func (etcd) isLeader(addr string) (bool, error) {
 	reply, err := http.Post("http://"+addr+"/v3/maintenance/status", "application/json", strings.NewReader("{}"))
 	if err != nil {
 		return false, err

@@ -24,22 +24,22 @@ func (g generator) goroutines() (result, error) {
 		defer c.Close()
 		workers[i] = &worker{g: g, conn: c, random: rand.New(rand.NewPCG(uint64(i), 1))}
 	}
-	cpu, began := ownProcessor(), time.Now()
+	cpu, start := ownCPUSeconds(), time.Now()
 	var group sync.WaitGroup
 	for _, w := range workers {
-		w.end = began.Add(g.job.seconds)
-		w.conn.Deadline(w.end.Add(g.patience))
+		w.end = start.Add(g.job.seconds)
+		w.conn.Deadline(w.end.Add(g.drainTimeout))
 		group.Go(w.run)
 	}
 	group.Wait()
-	r := result{Seconds: time.Since(began).Seconds(), Clients: ownProcessor() - cpu}
+	r := result{Seconds: time.Since(start).Seconds(), Clients: ownCPUSeconds() - cpu}
 	var took load.Latencies
 	var errs []error
 	for _, w := range workers {
-		took = append(took, w.took...)
+		took = append(took, w.latencies...)
 		r.Failed += w.failed
-		if w.why != nil {
-			r.Why = w.why.Error()
+		if w.lastErrReply != nil {
+			r.Why = w.lastErrReply.Error()
 		}
 		errs = append(errs, w.err)
 	}
@@ -50,18 +50,18 @@ func (g generator) goroutines() (result, error) {
 
 // worker is one client.
 type worker struct {
-	g      generator
-	conn   *wire.Conn
-	random *rand.Rand
-	end    time.Time
-	took   load.Latencies
-	failed int
-	why    error // an error reply
-	err    error // the connection's
+	g            generator
+	conn         *wire.Conn
+	random       *rand.Rand
+	end          time.Time
+	latencies    load.Latencies
+	failed       int
+	lastErrReply error // an error reply
+	err          error // the connection's error
 }
 
 func (w *worker) run() {
-	for began := time.Now(); began.Before(w.end); {
+	for start := time.Now(); start.Before(w.end); {
 		refused, err := w.request()
 		if err != nil {
 			w.err = err
@@ -69,19 +69,19 @@ func (w *worker) run() {
 		}
 		now := time.Now()
 		if refused != nil {
-			w.failed, w.why = w.failed+1, refused
+			w.failed, w.lastErrReply = w.failed+1, refused
 		} else {
-			w.took = append(w.took, now.Sub(began))
+			w.latencies = append(w.latencies, now.Sub(start))
 		}
-		began = now
+		start = now
 	}
 }
 
 // request sends one request and reads its reply.
 func (w *worker) request() (refused, err error) {
-	key := name(w.random.IntN(w.g.job.keys))
+	key := keyName(w.random.IntN(w.g.job.keys))
 	if w.g.job.write {
-		w.conn.Append("SET", key, w.g.values[w.random.IntN(variants)])
+		w.conn.Append("SET", key, w.g.values[w.random.IntN(valueVariants)])
 	} else {
 		w.conn.Append("GET", key)
 	}
@@ -91,12 +91,12 @@ func (w *worker) request() (refused, err error) {
 	if err := w.conn.Flush(); err != nil {
 		return nil, err
 	}
-	for i := range w.g.replies() {
+	for i := range w.g.repliesPerRequest() {
 		r, err := w.conn.Read()
 		if err != nil {
 			return nil, err
 		}
-		if wrong := judge(i, r.Err(), r.Nil, r.Int); wrong != nil {
+		if wrong := checkReply(i, r.Err(), r.Nil, r.Int); wrong != nil {
 			refused = wrong
 		}
 	}

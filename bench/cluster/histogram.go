@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	stepBits = 7  // a power of two is cut into 128 buckets, so a latency is known to within 1 %
+	stepBits = 7  // each power of two is divided into 128 buckets, so a latency is accurate to within 1 %
 	topBits  = 37 // 137 s, longer than any request takes
 	buckets  = (topBits - stepBits) << stepBits
 )
@@ -33,7 +33,7 @@ func bucket(d time.Duration) int {
 	return min(shift<<stepBits+int(v>>shift), buckets-1)
 }
 
-// floor returns the least latency of a bucket.
+// floor returns the lowest latency of a bucket.
 func floor(bucket int) time.Duration {
 	shift := max(bucket>>stepBits-1, 0)
 	return time.Duration(bucket-shift<<stepBits) << shift

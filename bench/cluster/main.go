@@ -30,37 +30,37 @@ const (
 	keyBytes   = 9 // "k" and eight digits
 	valueBytes = 256
 	startMax   = time.Minute
-	settle     = 300 * time.Millisecond // between two runs, so that the nodes can finish their writes
+	settleTime = 300 * time.Millisecond // between two runs, so that the nodes can finish their writes
 )
 
 type options struct {
-	runs    int
-	keys    int
-	etcd    string // its client
-	asEtcd  bool   // this server gets etcd's client too
-	by      string // the generator for RESP
-	seconds time.Duration
-	clients []int
-	conns   []int // number of connections that the clients share; 0 means one for each
-	tests   []string
-	where   []string
-	against []string
-	dir     string
-	binary  string
-	args    []string
-	profile string
+	runs      int
+	keys      int
+	etcd      string // the kind of etcd client
+	asEtcd    bool   // this server gets etcd's client too
+	generator string // the generator for RESP
+	seconds   time.Duration
+	clients   []int
+	conns     []int // number of connections that the clients share; 0 means one for each
+	tests     []string
+	where     []string
+	against   []string
+	dir       string
+	binary    string
+	args      []string
+	profile   string
 }
 
 // job is one run: a number of clients on one node, for some time.
 type job struct {
-	write   bool
-	event   bool // from a Put to the watches of all clients
-	addr    string
-	clients int
-	keys    int
-	conns   int    // number of connections that the clients share; 0 means one for each
-	by      string // the generator for RESP
-	seconds time.Duration
+	write     bool
+	event     bool // from a Put to the watches of all clients
+	addr      string
+	clients   int
+	keys      int
+	conns     int    // number of connections that the clients share; 0 means one for each
+	generator string // the generator for RESP
+	seconds   time.Duration
 }
 
 // contender is a group of three and the generator that speaks to it.
@@ -92,7 +92,7 @@ func parse() options {
 	flag.IntVar(&o.keys, "keys", 20_000, "keys that are written and read")
 	flag.StringVar(&o.etcd, "etcd-client", "own", "what etcd's clients are: own, etcd's client library for Go, or raw, gRPC with nothing in between")
 	flag.BoolVar(&o.asEtcd, "as-etcd", false, "measure this server at its etcd-port, with the same client as etcd")
-	flag.StringVar(&o.by, "generator", generators()[0], "what the clients of Redis' protocol are: "+strings.Join(generators(), ", "))
+	flag.StringVar(&o.generator, "generator", generators()[0], "what the clients of Redis' protocol are: "+strings.Join(generators(), ", "))
 	flag.StringVar(&clients, "clients", "1,50,200", "clients at once")
 	flag.StringVar(&conns, "conns", "0", "connections that the clients share, as goroutines of one program may; 0: one each")
 	flag.StringVar(&tests, "tests", "write,read", "write, read, and with -as-etcd event: from a Put until each client has it from its watch")
@@ -105,8 +105,8 @@ func parse() options {
 	flag.Parse()
 	o.seconds = time.Duration(seconds * float64(time.Second))
 	o.tests, o.where, o.against, o.args = split(tests), split(where), split(against), strings.Fields(args)
-	if !slices.Contains(generators(), o.by) || !slices.Contains([]string{"own", "raw"}, o.etcd) {
-		fmt.Fprintln(os.Stderr, "cluster: -generator:", o.by, "-etcd-client:", o.etcd)
+	if !slices.Contains(generators(), o.generator) || !slices.Contains([]string{"own", "raw"}, o.etcd) {
+		fmt.Fprintln(os.Stderr, "cluster: -generator:", o.generator, "-etcd-client:", o.etcd)
 		os.Exit(2)
 	}
 	if slices.Contains(o.tests, "event") && (!o.asEtcd || slices.Contains(o.against, "redis")) {
@@ -117,10 +117,10 @@ func parse() options {
 	return o
 }
 
-func numbers(option, list string, least int) (all []int) {
+func numbers(option, list string, lo int) (all []int) {
 	for _, word := range split(list) {
 		n, err := strconv.Atoi(word)
-		if err != nil || n < least {
+		if err != nil || n < lo {
 			fmt.Fprintf(os.Stderr, "cluster: %s: %s\n", option, word)
 			os.Exit(2)
 		}
@@ -153,7 +153,7 @@ func run(o options) error {
 	}
 	fmt.Printf("three nodes each, %d keys of %d bytes, values of %d, %d runs of %s in turn, medians, load %s\n\n",
 		o.keys, keyBytes, valueBytes, o.runs, o.seconds, loadAverage())
-	fmt.Printf("%s\n\n", o.clientsSay())
+	fmt.Printf("%s\n\n", o.describeClients())
 	header(o)
 	for _, test := range o.tests {
 		for _, where := range o.where {
@@ -170,11 +170,11 @@ func run(o options) error {
 	return nil
 }
 
-// clientsSay describes the clients, since their processor time is missing to the nodes.
-func (o options) clientsSay() string {
+// describeClients describes the clients, because the CPU time that they use is not available to the nodes.
+func (o options) describeClients() string {
 	says := "Clients of Redis' protocol: " + map[string]string{
 		byRing: "one thread for all, by io_uring.", byThread: "one thread for all.", byGoroutines: "a goroutine each.",
-	}[o.by]
+	}[o.generator]
 	if !slices.Contains(o.against, "etcd") && !o.asEtcd {
 		return says
 	}
@@ -206,7 +206,7 @@ func form(o options, name, base string) (contender, error) {
 
 // row measures one kind of request for all contenders in turn: A B C A B C.
 func row(o options, groups map[string]contender, test, where string, j job) error {
-	j.keys, j.by, j.seconds = o.keys, o.by, o.seconds
+	j.keys, j.generator, j.seconds = o.keys, o.generator, o.seconds
 	got := map[string][]result{}
 	for range o.runs {
 		for _, name := range names(o) {
@@ -218,13 +218,13 @@ func row(o options, groups map[string]contender, test, where string, j job) erro
 			if j.addr, err = c.addr(leader); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
-			time.Sleep(settle)
-			before := load.Processor(c.pids()...)
+			time.Sleep(settleTime)
+			before := load.CPUSeconds(c.pids()...)
 			r, err := c.run(j)
 			if err != nil {
 				return fmt.Errorf("%s, %s on the %s, %d clients: %w", name, test, where, j.clients, err)
 			}
-			r.Nodes = load.Processor(c.pids()...) - before
+			r.Nodes = load.CPUSeconds(c.pids()...) - before
 			got[name] = append(got[name], r)
 		}
 	}

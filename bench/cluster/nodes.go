@@ -74,10 +74,10 @@ func (t *trio) kill() {
 type redoubt struct {
 	*trio
 	profile string // the folder for profiles, "" for none
-	metrics []int  // the nodes' ports for them
+	metrics []int  // the nodes' metrics ports, which serve the profiles
 
-	clients etcd              // with -as-etcd
-	doors   map[string]string // then the address of each node's etcd-port, by that of its port
+	clients   etcd              // with -as-etcd
+	etcdAddrs map[string]string // with -as-etcd: each node's etcd-port address, by its client address
 }
 
 func formRedoubt(o options, base string) (contender, error) {
@@ -91,7 +91,7 @@ func formRedoubt(o options, base string) (contender, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := redoubt{trio: t, profile: o.profile, doors: map[string]string{}}
+	r := redoubt{trio: t, profile: o.profile, etcdAddrs: map[string]string{}}
 	if o.asEtcd {
 		if r.clients, err = etcdClients(o, base); err != nil {
 			return nil, err
@@ -109,7 +109,7 @@ func formRedoubt(o options, base string) (contender, error) {
 				t.kill()
 				return nil, err
 			}
-			r.doors["127.0.0.1:"+strconv.Itoa(t.ports[i])] = "127.0.0.1:" + strconv.Itoa(port)
+			r.etcdAddrs["127.0.0.1:"+strconv.Itoa(t.ports[i])] = "127.0.0.1:" + strconv.Itoa(port)
 			more = append(more, "--etcd-port", strconv.Itoa(port))
 		}
 		if o.profile != "" {
@@ -118,22 +118,22 @@ func formRedoubt(o options, base string) (contender, error) {
 				return nil, err
 			}
 			r.metrics = append(r.metrics, port)
-			more = append(more, load.Profiled(port)...)
+			more = append(more, load.ProfileArgs(port)...)
 		}
 		if err := t.start(command, true, more...); err != nil {
 			t.kill()
 			return nil, err
 		}
 	}
-	if err := process.Until(startMax, r.complete); err != nil {
+	if err := process.Until(startMax, r.checkComplete); err != nil {
 		t.kill()
 		return nil, err
 	}
 	return r, nil
 }
 
-// complete reports whether every node counts three voters.
-func (r redoubt) complete() error {
+// checkComplete returns an error unless every node counts three voters.
+func (r redoubt) checkComplete() error {
 	for _, s := range r.srvs {
 		members, err := ask(s.Addr, "RAFT", "MEMBERS")
 		if err != nil {
@@ -175,8 +175,8 @@ func (r redoubt) fill(keys int) error { return fill(r.srvs[0].Addr, keys) }
 
 func (r redoubt) run(j job) (got result, err error) {
 	runs := func() (err error) {
-		if len(r.doors) > 0 {
-			j.addr = r.doors[j.addr]
+		if len(r.etcdAddrs) > 0 {
+			j.addr = r.etcdAddrs[j.addr]
 			got, err = r.clients.run(j)
 			return err
 		}

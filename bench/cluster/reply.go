@@ -8,16 +8,15 @@ import (
 
 const bufferBytes = 4096 // for a client's replies; holds two, one of them with a value
 
-// answer is the part of a reply that a generator needs.
-type answer struct {
+// parsedReply is the part of a reply that a generator needs.
+type parsedReply struct {
 	refused error // an error reply
 	missing bool  // nil
 	number  int64 // an integer
 }
 
-// first reads the first reply in b and returns its length, or 0 if it is incomplete. It knows only the kinds of replies to SET, GET and WAIT,
-// and keeps nothing of b. test/wire reads all kinds, but allocates memory.
-func first(b []byte) (a answer, size int, err error) {
+// parseReply parses the first reply in b and returns its length, or 0 if it is incomplete. It knows only the kinds of replies to SET, GET and WAIT, and keeps no reference to b. test/wire reads all kinds, but allocates memory.
+func parseReply(b []byte) (a parsedReply, size int, err error) {
 	if len(b) == 0 {
 		return a, 0, nil
 	}
@@ -26,7 +25,7 @@ func first(b []byte) (a answer, size int, err error) {
 		return a, 0, nil
 	}
 	if end < 2 || b[end-1] != '\r' {
-		return a, 0, broken(b)
+		return a, 0, malformed(b)
 	}
 	line := b[1 : end-1]
 	switch b[0] {
@@ -38,7 +37,7 @@ func first(b []byte) (a answer, size int, err error) {
 	case ':':
 		n, ok := number(line)
 		if a.number = n; !ok {
-			return a, 0, broken(b)
+			return a, 0, malformed(b)
 		}
 		return a, end + 1, nil
 	case '_':
@@ -47,13 +46,13 @@ func first(b []byte) (a answer, size int, err error) {
 	case '$':
 		return bulk(b, line, end+1)
 	}
-	return a, 0, broken(b)
+	return a, 0, malformed(b)
 }
 
-func bulk(b, line []byte, from int) (a answer, size int, err error) {
+func bulk(b, line []byte, from int) (a parsedReply, size int, err error) {
 	n, ok := number(line)
 	if !ok || n < -1 || n > int64(bufferBytes) {
-		return a, 0, broken(b)
+		return a, 0, malformed(b)
 	}
 	if n < 0 {
 		a.missing = true
@@ -63,12 +62,12 @@ func bulk(b, line []byte, from int) (a answer, size int, err error) {
 		return a, 0, nil
 	}
 	if b[size-2] != '\r' || b[size-1] != '\n' {
-		return a, 0, broken(b)
+		return a, 0, malformed(b)
 	}
 	return a, size, nil
 }
 
-func broken(b []byte) error { return fmt.Errorf("no reply: %.40q", b) }
+func malformed(b []byte) error { return fmt.Errorf("no reply: %.40q", b) }
 
 // number reads digits with or without a minus. strconv needs a string.
 func number(text []byte) (n int64, ok bool) {

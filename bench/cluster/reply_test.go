@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-func TestFirst(t *testing.T) {
+func TestParseReply(t *testing.T) {
 	for _, c := range []struct {
 		bytes   string
 		size    int // 0: incomplete; -1: broken
@@ -43,7 +43,7 @@ func TestFirst(t *testing.T) {
 		{bytes: "+OK\n", size: -1},
 		{bytes: "*1\r\n+OK\r\n", size: -1},
 	} {
-		a, size, err := first([]byte(c.bytes))
+		a, size, err := parseReply([]byte(c.bytes))
 		if err != nil {
 			size = -1
 		}
@@ -57,13 +57,13 @@ func TestFirst(t *testing.T) {
 	}
 }
 
-// FuzzFirst compares first with the reader of the other generator.
+// FuzzFirst compares parseReply with the reader of the other generator.
 func FuzzFirst(f *testing.F) {
 	for _, s := range []string{"+OK\r\n", "-ERR\r\n", ":1\r\n", "$1\r\na\r\n", "$-1\r\n", "_\r\n"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		a, size, err := first(b)
+		a, size, err := parseReply(b)
 		if err != nil || size == 0 {
 			return
 		}
@@ -82,17 +82,17 @@ func FuzzFirst(f *testing.F) {
 // TestHistogram compares quantiles with those of all latencies in order.
 func TestHistogram(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
-	for _, most := range []time.Duration{100, 10_000, 3 * time.Millisecond, time.Minute} {
+	for _, limit := range []time.Duration{100, 10_000, 3 * time.Millisecond, time.Minute} {
 		h, all := new(histogram), load.Latencies{}
 		for range 5000 {
-			d := time.Duration(random.Float64() * random.Float64() * float64(most))
+			d := time.Duration(random.Float64() * random.Float64() * float64(limit))
 			h.add(d)
 			all = append(all, d)
 		}
 		for _, q := range []float64{0, 0.01, 0.5, 0.9, 0.99, 1} {
 			got, want := h.at(q), all.At(q)
 			if off := got - want; off > want/128+1 || off < -want/128-1 {
-				t.Errorf("up to %s: quantile %g is %s, want %s", most, q, got, want)
+				t.Errorf("up to %s: quantile %g is %s, want %s", limit, q, got, want)
 			}
 		}
 	}

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	eventsMax = 256 // taken from the system at once
-	ringRoom  = 64  // replies that are read, or requests that are sent, by one system call
+	eventsMax    = 256 // events fetched by one system call
+	ringCapacity = 64  // replies that are read, or requests that are sent, by one system call
 )
 
-// generators are those of this system; the first is the default.
+// generators lists the generators of this system; the first is the default.
 func generators() []string {
-	if r, err := uring.New(ringRoom); err == nil {
+	if r, err := uring.New(ringCapacity); err == nil {
 		r.Close()
 		return []string{byRing, byThread, byGoroutines}
 	}
@@ -39,15 +39,15 @@ func (g generator) thread() (result, error) {
 		return result{}, err
 	}
 	defer t.close()
-	cpu, began := ownProcessor(), time.Now()
-	if err := t.run(began); err != nil {
+	cpu, start := ownCPUSeconds(), time.Now()
+	if err := t.run(start); err != nil {
 		return result{}, err
 	}
-	r := result{Requests: t.took.total, Failed: t.failed, Seconds: time.Since(began).Seconds(), Clients: ownProcessor() - cpu}
-	if t.why != nil {
-		r.Why = t.why.Error()
+	r := result{Requests: t.latencies.total, Failed: t.failed, Seconds: time.Since(start).Seconds(), Clients: ownCPUSeconds() - cpu}
+	if t.lastErrReply != nil {
+		r.Why = t.lastErrReply.Error()
 	}
-	r.P50, r.P99 = millis(t.took.at(0.5)), millis(t.took.at(0.99))
+	r.P50, r.P99 = millis(t.latencies.at(0.5)), millis(t.latencies.at(0.99))
 	return r, nil
 }
 
@@ -55,27 +55,27 @@ func (g generator) thread() (result, error) {
 type thread struct {
 	g        generator
 	epoll    int
-	ring     *uring.Ring // nil: one by one
+	ring     *uring.Ring // nil: one system call per read or write
 	conns    []conn
-	ready    []*conn  // have requests for the ring to send
+	ready    []*conn  // connections with requests for the ring to send
 	requests [][]byte // one for each value, without a key
-	keyAt    int      // the place of the key's digits
+	keyAt    int      // the offset of the key's digits
 	random   *rand.Rand
 
-	began  time.Time
-	active int // clients with a request in flight
-	took   histogram
-	failed int
-	why    error
+	began        time.Time
+	active       int // clients with a request in flight
+	latencies    histogram
+	failed       int
+	lastErrReply error
 }
 
 // conn is a connection of one client, or of several that share it. Each client sends its next request when it has its reply, without waiting for the
 // others.
 type conn struct {
 	fd       int
-	flights  []time.Duration // when each client's request was sent, since the beginning; a ring buffer
+	sentAt   []time.Duration // when each request in flight was sent, relative to the start; a ring buffer
 	first    int             // the oldest of them, to which the next reply belongs
-	flying   int
+	inFlight int
 	requests []byte // to be sent
 	filled   int    // bytes of the buffer
 	buffer   []byte
@@ -87,8 +87,8 @@ func newThread(g generator) (t *thread, err error) {
 	if t.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
-	if g.job.by == byRing {
-		if t.ring, err = uring.New(ringRoom); err != nil {
+	if g.job.generator == byRing {
+		if t.ring, err = uring.New(ringCapacity); err != nil {
 			t.close()
 			return nil, err
 		}
@@ -98,7 +98,7 @@ func newThread(g generator) (t *thread, err error) {
 		fd, err := dial(g.job.addr)
 		if err == nil {
 			clients := (g.job.clients + i) / conns // the first connections have fewer clients if they cannot be divided evenly
-			t.conns = append(t.conns, conn{fd: fd, flights: make([]time.Duration, clients), buffer: make([]byte, clients*bufferBytes)})
+			t.conns = append(t.conns, conn{fd: fd, sentAt: make([]time.Duration, clients), buffer: make([]byte, clients*bufferBytes)})
 			err = unix.EpollCtl(t.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(i)})
 		}
 		if err != nil {
@@ -144,22 +144,22 @@ func (t *thread) prepare() {
 		return b
 	}
 	if !t.g.job.write {
-		t.requests = [][]byte{command("GET", name(0))}
+		t.requests = [][]byte{command("GET", keyName(0))}
 	} else {
 		for _, v := range t.g.values {
-			t.requests = append(t.requests, command("SET", name(0), v))
+			t.requests = append(t.requests, command("SET", keyName(0), v))
 		}
 	}
 	t.keyAt = len("*3\r\n$3\r\nSET\r\n$9\r\nk")
 }
 
 // run returns when every client has its last reply.
-func (t *thread) run(began time.Time) error {
-	t.began = began
+func (t *thread) run(start time.Time) error {
+	t.began = start
 	for i := range t.conns {
 		c := &t.conns[i]
-		for range c.flights {
-			t.next(c, time.Since(began))
+		for range c.sentAt {
+			t.appendRequest(c, time.Since(start))
 		}
 		if err := t.send(c); err != nil {
 			return err
@@ -170,9 +170,9 @@ func (t *thread) run(began time.Time) error {
 		if err := t.sendReady(); err != nil {
 			return err
 		}
-		left := t.g.job.seconds + t.g.patience - time.Since(began)
+		left := t.g.job.seconds + t.g.drainTimeout - time.Since(start)
 		if left <= 0 {
-			return fmt.Errorf("no reply within %s", t.g.patience)
+			return fmt.Errorf("no reply within %s", t.g.drainTimeout)
 		}
 		n, err := t.wait(events, left)
 		if err != nil {
@@ -185,10 +185,9 @@ func (t *thread) run(began time.Time) error {
 	return nil
 }
 
-// wait is epoll_wait(2). Go's scheduler is not told of it: it would wake a thread every 100 us to check this one, on a processor that the servers
-// need. A signal of the scheduler's ends the call.
-func (t *thread) wait(events []unix.EpollEvent, most time.Duration) (int, error) {
-	n, _, err := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(t.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), uintptr(most.Milliseconds()+1), 0, 0)
+// wait is epoll_wait(2). The call is hidden from Go's scheduler, which would otherwise wake a thread every 100 us to check on this one, on a CPU that the servers need. A signal from the scheduler interrupts the call.
+func (t *thread) wait(events []unix.EpollEvent, limit time.Duration) (int, error) {
+	n, _, err := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(t.epoll), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), uintptr(limit.Milliseconds()+1), 0, 0)
 	switch err {
 	case 0:
 		return int(n), nil
@@ -198,8 +197,8 @@ func (t *thread) wait(events []unix.EpollEvent, most time.Duration) (int, error)
 	return 0, err
 }
 
-// next makes the next request of a client of the connection.
-func (t *thread) next(c *conn, now time.Duration) {
+// appendRequest appends the next request of one of the connection's clients.
+func (t *thread) appendRequest(c *conn, now time.Duration) {
 	from := len(c.requests)
 	c.requests = append(c.requests, t.requests[t.random.IntN(len(t.requests))]...)
 	key := t.random.IntN(t.g.job.keys)
@@ -207,11 +206,11 @@ func (t *thread) next(c *conn, now time.Duration) {
 		c.requests[at] = byte('0' + key%10)
 		key /= 10
 	}
-	c.flights[(c.first+c.flying)%len(c.flights)] = now
-	c.flying++
+	c.sentAt[(c.first+c.inFlight)%len(c.sentAt)] = now
+	c.inFlight++
 }
 
-// send sends the requests that next made, at once or by the ring.
+// send sends the requests that appendRequest built, either at once or through the ring.
 func (t *thread) send(c *conn) error {
 	if len(c.requests) == 0 {
 		return nil
@@ -220,18 +219,18 @@ func (t *thread) send(c *conn) error {
 		t.ready = append(t.ready, c)
 		return nil
 	}
-	return c.took(outcome(unix.Write(c.fd, c.requests)))
+	return c.checkSent(ringResult(unix.Write(c.fd, c.requests)))
 }
 
 // sendReady sends the requests that send left to the ring.
 func (t *thread) sendReady() error {
 	for len(t.ready) > 0 {
-		some := t.ready[:min(len(t.ready), ringRoom)]
+		some := t.ready[:min(len(t.ready), ringCapacity)]
 		for _, c := range some {
 			t.ring.Send(c.fd, c.requests)
 		}
 		for i, result := range t.ring.Do() {
-			if err := some[i].took(result); err != nil {
+			if err := some[i].checkSent(result); err != nil {
 				return err
 			}
 		}
@@ -241,8 +240,8 @@ func (t *thread) sendReady() error {
 	return nil
 }
 
-// outcome converts a result of the ring to that of a system call.
-func outcome(n int, err error) int32 {
+// ringResult converts the result of a system call to the form that the ring uses.
+func ringResult(n int, err error) int32 {
 	var errno unix.Errno
 	if errors.As(err, &errno) {
 		return -int32(errno)
@@ -250,8 +249,8 @@ func outcome(n int, err error) int32 {
 	return int32(n)
 }
 
-// took checks that the socket has taken the requests. One request of each client always fits.
-func (c *conn) took(result int32) error {
+// checkSent checks that the socket has accepted all requests. One request per client always fits.
+func (c *conn) checkSent(result int32) error {
 	switch {
 	case result < 0:
 		return unix.Errno(-result)
@@ -267,14 +266,14 @@ func (t *thread) receive(events []unix.EpollEvent) error {
 	if t.ring == nil {
 		for i := range events {
 			c := &t.conns[events[i].Fd]
-			if err := t.received(c, outcome(unix.Read(c.fd, c.buffer[c.filled:]))); err != nil {
+			if err := t.received(c, ringResult(unix.Read(c.fd, c.buffer[c.filled:]))); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	for len(events) > 0 {
-		some := events[:min(len(events), ringRoom)]
+		some := events[:min(len(events), ringCapacity)]
 		for i := range some {
 			c := &t.conns[some[i].Fd]
 			t.ring.Receive(c.fd, c.buffer[c.filled:])
@@ -302,8 +301,8 @@ func (t *thread) received(c *conn, result int32) error {
 	}
 	c.filled += int(result)
 	now, rest := time.Since(t.began), c.buffer[:c.filled]
-	for range c.flying {
-		refused, size, err := t.look(rest)
+	for range c.inFlight {
+		refused, size, err := t.parseReplies(rest)
 		if err != nil {
 			return err
 		}
@@ -313,7 +312,7 @@ func (t *thread) received(c *conn, result int32) error {
 		rest = rest[size:]
 		t.answered(c, now, refused)
 	}
-	if c.filled = copy(c.buffer, rest); c.filled > 0 && (c.flying == 0 || c.filled == len(c.buffer)) {
+	if c.filled = copy(c.buffer, rest); c.filled > 0 && (c.inFlight == 0 || c.filled == len(c.buffer)) {
 		return fmt.Errorf("more than was asked for: %.40q", rest)
 	}
 	return t.send(c)
@@ -321,29 +320,29 @@ func (t *thread) received(c *conn, result int32) error {
 
 // answered counts the oldest request of the connection, and makes the next one of its client.
 func (t *thread) answered(c *conn, now time.Duration, refused error) {
-	sent := c.flights[c.first]
-	c.first, c.flying = (c.first+1)%len(c.flights), c.flying-1
+	sent := c.sentAt[c.first]
+	c.first, c.inFlight = (c.first+1)%len(c.sentAt), c.inFlight-1
 	if refused != nil {
-		t.failed, t.why = t.failed+1, refused
+		t.failed, t.lastErrReply = t.failed+1, refused
 	} else {
-		t.took.add(now - sent)
+		t.latencies.add(now - sent)
 	}
 	if now >= t.g.job.seconds {
 		t.active--
 		return
 	}
-	t.next(c, now)
+	t.appendRequest(c, now)
 }
 
-// look returns the length of all replies to the first request, or 0 if they are incomplete. It starts from the beginning each time, since replies
+// parseReplies returns the length of all replies to the first request, or 0 if they are incomplete. It starts from the beginning each time, since replies
 // hardly ever arrive in pieces.
-func (t *thread) look(b []byte) (refused error, size int, err error) {
-	for i := range t.g.replies() {
-		a, n, err := first(b[size:])
+func (t *thread) parseReplies(b []byte) (refused error, size int, err error) {
+	for i := range t.g.repliesPerRequest() {
+		a, n, err := parseReply(b[size:])
 		if err != nil || n == 0 {
 			return nil, 0, err
 		}
-		if wrong := judge(i, a.refused, a.missing, a.number); wrong != nil {
+		if wrong := checkReply(i, a.refused, a.missing, a.number); wrong != nil {
 			refused = wrong
 		}
 		size += n

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	startMax = time.Minute
-	replyMax = 5 * time.Minute
-	asks     = 20 * time.Millisecond // between two questions whether compaction has ended
+	startMax     = time.Minute
+	replyMax     = 5 * time.Minute
+	pollInterval = 20 * time.Millisecond // between checks of whether compaction has finished
 )
 
 type options struct {
@@ -60,24 +60,24 @@ func run(o options) error {
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, srv.Tail())
 	}
-	fmt.Printf("%d keys, %d superseded versions, written in %.1f s; disk %d MiB\n", o.keys, o.keys*(o.versions-1), took.Seconds(), load.Disk(srv.Dir)>>20)
+	fmt.Printf("%d keys, %d superseded versions, written in %.1f s; disk %d MiB\n", o.keys, o.keys*(o.versions-1), took.Seconds(), load.DiskUsage(srv.Dir)>>20)
 
 	quiet, err := measure(srv, o, after(o.window))
 	if err != nil {
 		return err
 	}
 	show("quiet", quiet)
-	gone, spent, err := compact(srv, o)
+	compacted, spent, err := compact(srv, o)
 	if err != nil {
 		return err
 	}
-	during, err := measure(srv, o, gone)
+	during, err := measure(srv, o, compacted)
 	if err != nil {
 		return err
 	}
 	show("during", during)
 	fmt.Printf("compaction took %s; p99 during / quiet = %.2f (to reach: at most 2); disk %d MiB\n", (<-spent).Round(time.Millisecond),
-		float64(during.At(0.99))/float64(quiet.At(0.99)), load.Disk(srv.Dir)>>20)
+		float64(during.At(0.99))/float64(quiet.At(0.99)), load.DiskUsage(srv.Dir)>>20)
 	return nil
 }
 
@@ -87,7 +87,7 @@ func after(d time.Duration) <-chan struct{} {
 	return done
 }
 
-// compact asks for the compaction of everything up to now. The first channel is closed at its end, and then the second one tells how long it took.
+// compact requests compaction up to the current revision. The first channel is closed when it finishes; the second then receives its duration.
 func compact(srv *process.Server, o options) (<-chan struct{}, <-chan time.Duration, error) {
 	c, err := wire.Dial(srv.Addr, replyMax)
 	if err != nil {
@@ -105,7 +105,7 @@ func compact(srv *process.Server, o options) (<-chan struct{}, <-chan time.Durat
 	go func() {
 		defer close(done)
 		defer c.Close()
-		tick := time.NewTicker(asks)
+		tick := time.NewTicker(pollInterval)
 		defer tick.Stop()
 		for range tick.C {
 			left, err := garbage(c)

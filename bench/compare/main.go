@@ -1,6 +1,4 @@
-// Compare runs redis-benchmark against redis-server, with an fsync before every acknowledgement, and against redoubt, in turn on the same disk, and
-// prints the ratios of the medians. Above 1 redoubt is faster. The speed of a virtual machine can vary by two, so the table also has the processor
-// time of the server for a request, which varies less.
+// Compare runs redis-benchmark alternately against redis-server (with an fsync before every reply) and against redoubt, on the same disk, and prints the ratios of the medians. A ratio above 1 means that redoubt is faster. The speed of a virtual machine can vary by a factor of two, so the table also shows the server's CPU time per request, which varies less.
 //
 //	make bench
 //	go run ./bench/compare -runs 5 -tests SET -pipelines 1,16
@@ -28,23 +26,23 @@ import (
 )
 
 const (
-	clients    = 50
-	keys       = 100_000
-	valueBytes = 64
-	trialSize  = 20_000 // requests of the run that determines the length of the others, unless the test says
-	startMax   = time.Minute
+	clients             = 50
+	keys                = 100_000
+	valueBytes          = 64
+	calibrationRequests = 20_000 // default size of the run that determines the length of the others
+	startMax            = time.Minute
 )
 
 type options struct {
-	runs      int
-	tests     []test
-	pipelines []int
-	seconds   float64
-	dir       string
-	one       bool
-	profile   string
-	metrics   int       // redoubt's port for it
-	commands  [2]string // redis, redoubt
+	runs         int
+	tests        []test
+	pipelines    []int
+	seconds      float64
+	dir          string
+	singleClient bool
+	profile      string
+	metricsPort  int       // redoubt's port, for profiling
+	commands     [2]string // redis, redoubt
 }
 
 // contender is one of the two servers.
@@ -69,14 +67,14 @@ func parse() options {
 	flag.StringVar(&pipelines, "pipelines", "1,16,64", "requests in flight per client, of those that the test is for")
 	flag.Float64Var(&o.seconds, "seconds", 2.5, "how long a run shall take")
 	flag.StringVar(&o.dir, "dir", "", "a folder on the disk to measure; empty is the system's for temporary files")
-	flag.BoolVar(&o.one, "one", true, "also one client alone, beside one fdatasync")
+	flag.BoolVar(&o.singleClient, "one", true, "also one client alone, beside one fdatasync")
 	flag.StringVar(&o.commands[0], "redis", "redis", "the server to compare with: redis, or a command line with {port} and {dir}")
 	flag.StringVar(&o.commands[1], "redoubt", "redoubt", "redoubt (built here), or a command line with {port} and {dir}")
 	flag.StringVar(&o.profile, "profile", "", "folder for profiles of redoubt's processor time, one of each test")
 	flag.Parse()
 	var err error
 	if o.profile != "" {
-		if o.metrics, err = process.FreePort(); err != nil {
+		if o.metricsPort, err = process.FreePort(); err != nil {
 			fmt.Fprintln(os.Stderr, "compare: -profile:", err)
 			os.Exit(1)
 		}
@@ -105,8 +103,8 @@ func run(o options) error {
 	var pair [2]contender
 	for i, name := range []string{"redis", "redoubt"} {
 		var more []string
-		if i == 1 && o.metrics > 0 {
-			more = load.Profiled(o.metrics)
+		if i == 1 && o.metricsPort > 0 {
+			more = load.ProfileArgs(o.metricsPort)
 		}
 		if pair[i], err = start(name, o.commands[i], base, more...); err != nil {
 			return err
@@ -127,13 +125,13 @@ func run(o options) error {
 			if !slices.Contains(test.pipelines, pipeline) {
 				continue
 			}
-			if err := row(o, pair, test, pipeline); err != nil {
+			if err := measureRow(o, pair, test, pipeline); err != nil {
 				return err
 			}
 		}
 	}
-	if o.one {
-		return alone(o, pair, base)
+	if o.singleClient {
+		return measureSingleClient(o, pair, base)
 	}
 	return nil
 }
@@ -148,44 +146,44 @@ func start(name, command, base string, more ...string) (contender, error) {
 	return c, err
 }
 
-// row measures both servers with one test and pipeline, in the order A B A B. A server that does not know the command is skipped.
-func row(o options, pair [2]contender, test test, pipeline int) error {
+// measureRow measures both servers with one test and pipeline depth, in the order A B A B. It skips a server that does not support the command.
+func measureRow(o options, pair [2]contender, test test, pipeline int) error {
 	var size [2]int
 	var got [2][]result
 	for i, c := range pair {
-		known, err := knows(c.srv.Addr, test.needs...)
+		known, err := supports(c.srv.Addr, test.needs...)
 		if err != nil {
 			return err
 		}
 		if !known {
 			continue
 		}
-		r, err := benchmark(c, test, clients, pipeline, test.trial)
+		r, err := benchmark(c, test, clients, pipeline, test.calibrationRequests)
 		if err != nil {
 			return err
 		}
-		size[i] = max(int(r.perSecond*o.seconds), test.trial)
+		size[i] = max(int(r.perSecond*o.seconds), test.calibrationRequests)
 	}
 	runs := func() (err error) {
-		got, err = inTurn(o, pair, test, pipeline, size)
+		got, err = runAlternating(o, pair, test, pipeline, size)
 		return err
 	}
 	var err error
-	if o.metrics == 0 {
+	if o.metricsPort == 0 {
 		err = runs()
 	} else {
 		took := time.Duration(2 * o.seconds * float64(o.runs) * float64(time.Second))
-		err = load.Profile(o.metrics, took, filepath.Join(o.profile, fmt.Sprintf("%s-%d.prof", strings.ToLower(test.name), pipeline)), runs)
+		err = load.Profile(o.metricsPort, took, filepath.Join(o.profile, fmt.Sprintf("%s-%d.prof", strings.ToLower(test.name), pipeline)), runs)
 	}
 	if err != nil {
 		return err
 	}
-	fmt.Println(line(test, pipeline, got))
+	fmt.Println(formatRow(test, pipeline, got))
 	return nil
 }
 
-// inTurn runs a test several times, with this many requests each; 0 skips a server that does not know the command.
-func inTurn(o options, pair [2]contender, test test, pipeline int, requests [2]int) (got [2][]result, err error) {
+// runAlternating runs a test several times on each server, with the given number of requests. A count of 0 skips that server.
+func runAlternating(o options, pair [2]contender, test test, pipeline int, requests [2]int) (got [2][]result, err error) {
 	for range o.runs {
 		for i, c := range pair {
 			if requests[i] == 0 {
@@ -201,8 +199,8 @@ func inTurn(o options, pair [2]contender, test test, pipeline int, requests [2]i
 	return got, nil
 }
 
-// line is a row of the table, with a dash for each missing value.
-func line(test test, pipeline int, got [2][]result) string {
+// formatRow returns a row of the table, with a dash for each missing value.
+func formatRow(test test, pipeline int, got [2][]result) string {
 	pair := func(text func(result) string) [2]string {
 		out := [2]string{"-", "-"}
 		for i, r := range got {
@@ -227,29 +225,29 @@ func line(test test, pipeline int, got [2][]result) string {
 		goal = fmt.Sprintf("%.1f", g)
 	}
 	rates := pair(func(r result) string { return fmt.Sprintf("%.0f", r.perSecond) })
-	cost := pair(func(r result) string { return fmt.Sprintf("%.2f", 1e6*r.processor) })
+	cost := pair(func(r result) string { return fmt.Sprintf("%.2f", 1e6*r.cpuSeconds) })
 	p50 := pair(func(r result) string { return fmt.Sprintf("%.2f", r.p50) })
 	p99 := pair(func(r result) string { return fmt.Sprintf("%.2f", r.p99) })
 	return fmt.Sprintf("| %s | %d | %s | %s | %s | %s | %s / %s | %s | %s / %s | %s / %s |", test.name, pipeline,
 		rates[0], rates[1], ratio(func(r result) float64 { return r.perSecond }), goal,
-		cost[0], cost[1], ratio(func(r result) float64 { return r.processor }), p50[0], p50[1], p99[0], p99[1])
+		cost[0], cost[1], ratio(func(r result) float64 { return r.cpuSeconds }), p50[0], p50[1], p99[0], p99[1])
 }
 
-// alone measures one client without a pipeline beside a bare fdatasync.
-func alone(o options, pair [2]contender, base string) error {
+// measureSingleClient measures one client without pipelining, and compares it with a bare fdatasync.
+func measureSingleClient(o options, pair [2]contender, base string) error {
 	var p50, cost [2]float64
 	var bare [2]time.Duration
 	for i, c := range pair {
 		var got []result
 		for range o.runs {
-			r, err := benchmark(c, test{name: "SET"}, 1, 1, trialSize/4)
+			r, err := benchmark(c, test{name: "SET"}, 1, 1, calibrationRequests/4)
 			if err != nil {
 				return err
 			}
 			got = append(got, r)
 		}
 		m := median(got)
-		p50[i], cost[i] = 1000*m.p50, 1e6*m.processor
+		p50[i], cost[i] = 1000*m.p50, 1e6*m.cpuSeconds
 	}
 	for i, grow := range []bool{true, false} {
 		var err error
@@ -295,15 +293,14 @@ func fdatasync(path string, grow bool) (time.Duration, error) {
 	return took.At(0.5), nil
 }
 
-// result holds the figures of one run.
+// result holds the measurements of one run.
 type result struct {
-	perSecond float64
-	processor float64 // seconds of the server a request
-	p50, p99  float64 // milliseconds
+	perSecond  float64
+	cpuSeconds float64 // of the server, per request
+	p50, p99   float64 // milliseconds
 }
 
-// median returns the run with the median rate, and the median processor time, which may be of another run. Other work on the machine hardly changes
-// the processor time.
+// median returns the run with the median rate, combined with the median CPU time, which may come from another run. Other load on the machine hardly affects CPU time.
 func median(r []result) result {
 	middle := func(by func(result) float64) result {
 		s := slices.Clone(r)
@@ -311,33 +308,33 @@ func median(r []result) result {
 		return s[len(s)/2]
 	}
 	m := middle(func(r result) float64 { return r.perSecond })
-	m.processor = middle(func(r result) float64 { return r.processor }).processor
+	m.cpuSeconds = middle(func(r result) float64 { return r.cpuSeconds }).cpuSeconds
 	return m
 }
 
-// benchmark runs a test once, with redis-benchmark if that can.
+// benchmark runs a test once, with redis-benchmark unless the test has a custom driver.
 func benchmark(c contender, test test, clients, pipeline, requests int) (result, error) {
 	if test.before != nil {
 		if err := test.before(c.srv.Addr, requests); err != nil {
 			return result{}, fmt.Errorf("before %s on %s: %w", test.name, c.name, err)
 		}
 	}
-	before := load.Processor(c.srv.Pid)
-	if test.own != nil {
-		r, err := test.own(c.srv.Addr, clients, pipeline, requests)
+	before := load.CPUSeconds(c.srv.Pid)
+	if test.driver != nil {
+		r, err := test.driver(c.srv.Addr, clients, pipeline, requests)
 		if err != nil {
 			return r, fmt.Errorf("%s on %s: %w\n%s", test.name, c.name, err, c.srv.Tail())
 		}
-		r.processor = (load.Processor(c.srv.Pid) - before) / float64(requests)
+		r.cpuSeconds = (load.CPUSeconds(c.srv.Pid) - before) / float64(requests)
 		return r, nil
 	}
 	args := []string{"-p", strconv.Itoa(c.srv.Port), "-c", strconv.Itoa(clients), "-d", strconv.Itoa(valueBytes),
-		"-r", strconv.Itoa(max(test.random, keys)), "-n", strconv.Itoa(requests), "-P", strconv.Itoa(pipeline), "--csv"}
+		"-r", strconv.Itoa(max(test.randomRange, keys)), "-n", strconv.Itoa(requests), "-P", strconv.Itoa(pipeline), "--csv"}
 	if test.command == nil {
 		args = append(args, "-t", strings.ToLower(test.name))
 	}
 	out, err := exec.Command("redis-benchmark", append(args, test.command...)...).Output()
-	took := load.Processor(c.srv.Pid) - before
+	took := load.CPUSeconds(c.srv.Pid) - before
 	if err != nil {
 		return result{}, fmt.Errorf("redis-benchmark on %s: %w\n%s", c.name, err, c.srv.Tail())
 	}
@@ -346,5 +343,5 @@ func benchmark(c contender, test test, clients, pipeline, requests int) (result,
 		return result{}, fmt.Errorf("redis-benchmark on %s printed %q", c.name, out)
 	}
 	number := func(i int) float64 { f, _ := strconv.ParseFloat(rows[1][i], 64); return f }
-	return result{perSecond: number(1), processor: took / float64(requests), p50: number(4), p99: number(6)}, nil
+	return result{perSecond: number(1), cpuSeconds: took / float64(requests), p50: number(4), p99: number(6)}, nil
 }

@@ -17,7 +17,7 @@ func TestLine(t *testing.T) {
 		{"ours alone", 16, [2][]result{nil, ours}, "| SET | 16 | - | 150 | - | 1.2 | - / 6.00 | - | - / 1.50 | - / 5.50 |"},
 		{"no processor time known", 1, [2][]result{{{100, 0, 1, 1}}, {{50, 0, 1, 1}}}, "| SET | 1 | 100 | 50 | 0.50 |  | 0.00 / 0.00 | - | 1.00 / 1.00 | 1.00 / 1.00 |"},
 	} {
-		if got := line(of, c.pipeline, c.got); got != c.want {
+		if got := formatRow(of, c.pipeline, c.got); got != c.want {
 			t.Errorf("%s:\n%s, want\n%s", c.name, got, c.want)
 		}
 	}

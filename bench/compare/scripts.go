@@ -26,24 +26,24 @@ return allowed`
 )
 
 const (
-	scriptLocks = 300_000 // that are there before each run, so that most releases find one
+	scriptLocks = 300_000 // created before each run, so that most releases find a lock
 	lockPrefix  = "bench:lock:"
 )
 
-// scriptTests are scripts by their hashes.
+// scriptTests returns the tests that call scripts with EVALSHA.
 func scriptTests(goals map[int]float64) []test {
 	call := func(name, text, key string, args ...string) test {
-		return test{name: name, group: "scripts", goals: goals, once: loaded(text),
+		return test{name: name, group: "scripts", goals: goals, setup: loadScript(text),
 			command: append([]string{"EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(text))), "1", key + "__rand_int__"}, args...)}
 	}
 	release := call("EVALSHA_RELEASE", releaseScript, lockPrefix, "token")
-	release.random, release.before = scriptLocks, locked
+	release.randomRange, release.before = scriptLocks, acquireLocks
 	return []test{call("EVALSHA_INCR", counterScript, "bench:counter:"), release, call("EVALSHA_BUCKET", limiterScript, "bench:bucket:", "100", "10")}
 }
 
-func loaded(script string) func(string) error {
+func loadScript(script string) func(string) error {
 	return func(addr string) error {
-		c, err := wire.Dial(addr, askMax)
+		c, err := wire.Dial(addr, requestTimeout)
 		if err != nil {
 			return err
 		}
@@ -56,8 +56,8 @@ func loaded(script string) func(string) error {
 	}
 }
 
-// locked takes all locks.
-func locked(addr string, _ int) error {
+// acquireLocks creates all lock keys.
+func acquireLocks(addr string, _ int) error {
 	_, err := load.Each(load.Options{Addr: addr, Connections: 4, Pipeline: 256}, scriptLocks, func(dst []string, i int) []string {
 		return append(dst, "SET", fmt.Sprintf("%s%012d", lockPrefix, i), "token")
 	})

@@ -22,31 +22,31 @@ func entry(dst []string, key string, i int) []string {
 	return append(dst, "XADD", key, "*", "user", n, "page", "p"+n, "ms", strconv.Itoa(i%1000))
 }
 
-// streamTests are those of event logs and of work queues.
+// streamTests returns the tests for event logs and work queues.
 func streamTests(goals map[int]float64) []test {
 	return []test{
-		{name: "XADD", group: "streams", goals: goals, before: without(streamKey),
+		{name: "XADD", group: "streams", goals: goals, before: deleteKey(streamKey),
 			command: entry(nil, streamKey, 123_456)},
-		{name: "XREAD_100", group: "streams", goals: goals, trial: hotTrial, needs: []string{"XADD"}, once: entries("bench:entries", streamEntries),
+		{name: "XREAD_100", group: "streams", goals: goals, calibrationRequests: hotCalibrationRequests, needs: []string{"XADD"}, setup: fillStream("bench:entries", streamEntries),
 			command: []string{"XREAD", "COUNT", "100", "STREAMS", "bench:entries", "0"}},
-		{name: "XREADGROUP_XACK", group: "streams", goals: goals, needs: []string{"XADD", "XACK"}, before: queued, own: workers},
+		{name: "XREADGROUP_XACK", group: "streams", goals: goals, needs: []string{"XADD", "XACK"}, before: fillQueue, driver: workers},
 	}
 }
 
-// entries makes a stream with n entries.
-func entries(key string, n int) func(string) error {
+// fillStream returns a function that adds n entries to a stream.
+func fillStream(key string, n int) func(string) error {
 	return func(addr string) error {
 		_, err := load.Each(load.Options{Addr: addr, Connections: 4, Pipeline: 256}, n, func(dst []string, i int) []string { return entry(dst, key, i) })
 		return err
 	}
 }
 
-// queued makes a stream with an entry for each second request, and a group that has read none of them.
-func queued(addr string, requests int) error {
-	if err := errors.Join(remove(addr, streamKey), entries(streamKey, requests/2)(addr)); err != nil {
+// fillQueue creates a stream with one entry for every two requests, and a consumer group that has read none of them.
+func fillQueue(addr string, requests int) error {
+	if err := errors.Join(remove(addr, streamKey), fillStream(streamKey, requests/2)(addr)); err != nil {
 		return err
 	}
-	c, err := wire.Dial(addr, askMax)
+	c, err := wire.Dial(addr, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -55,8 +55,7 @@ func queued(addr string, requests int) error {
 	return err
 }
 
-// workers take entries one by one and acknowledge them. redis-benchmark cannot do that, since it does not read replies. With a pipeline a worker takes
-// as many at once.
+// workers read entries one by one and acknowledge them. redis-benchmark cannot do that, because it ignores the content of replies. With pipelining, a worker reads one entry per pipeline slot.
 func workers(addr string, clients, pipeline, requests int) (result, error) {
 	var all sync.WaitGroup
 	errs, took := make([]error, clients), make([]load.Latencies, clients)
@@ -76,9 +75,9 @@ func workers(addr string, clients, pipeline, requests int) (result, error) {
 	return result{perSecond: float64(len(list)*pipeline) / spent, p50: millis(0.5), p99: millis(0.99)}, errors.Join(errs...)
 }
 
-// work takes and acknowledges at least n entries, and returns how long each exchange took.
+// work reads and acknowledges at least n entries, and returns the duration of each round trip.
 func work(addr, name string, pipeline, n int) (took load.Latencies, err error) {
-	c, err := wire.Dial(addr, askMax)
+	c, err := wire.Dial(addr, requestTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +110,7 @@ func work(addr, name string, pipeline, n int) (took load.Latencies, err error) {
 	for done := 0; done < n; done += pipeline {
 		err := exchange(func(int) []string { return take }, func(i int, r wire.Reply) error {
 			if r.Nil {
-				ids[i] = "0-1" // others have taken the last ones
+				ids[i] = "0-1" // other workers have read the last entries
 				return nil
 			}
 			ids[i] = r.Elems[0].Elems[1].Elems[0].Elems[0].Text

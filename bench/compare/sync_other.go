@@ -4,5 +4,5 @@ package main
 
 import "os"
 
-// dataSync is the nearest thing to fdatasync that every system has.
+// dataSync is the closest portable equivalent of fdatasync.
 func dataSync(f *os.File) error { return f.Sync() }

@@ -13,33 +13,33 @@ import (
 )
 
 const (
-	askMax = time.Minute
+	requestTimeout = time.Minute
 
-	hotTrial  = 500 // requests of the run that determines the length of the others, if replies are long
-	listItems = 1000
-	hotFields = 1000
-	hotItems  = 10_000
-	hotRanks  = 1_000_000
+	hotCalibrationRequests = 500 // calibrationRequests for tests with long replies
+	listItems              = 1000
+	hotFields              = 1000
+	hotItems               = 10_000
+	hotRanks               = 1_000_000
 )
 
 // test is one thing to measure.
 type test struct {
-	name      string
-	group     string
-	command   []string // command for redis-benchmark to send; if empty, it runs its own test of that name
-	random    int      // of __rand_int__, if more than there are keys
-	needs     []string // commands that the server must know
-	pipelines []int
-	trial     int
-	goals     map[int]float64 // ratios to reach, by pipeline
+	name                string
+	group               string
+	command             []string // command for redis-benchmark to send; if empty, it runs its own test of that name
+	randomRange         int      // range of __rand_int__, if it is larger than keys
+	needs               []string // commands that the server must support
+	pipelines           []int
+	calibrationRequests int
+	goals               map[int]float64 // ratios to reach, by pipeline
 
-	// before prepares the data for a run of that many requests. redis-benchmark pops from whatever is there, and a pop from nothing is cheap.
+	// before prepares the data for a run of the given size. redis-benchmark pops whatever is there, and popping from an empty key is cheap.
 	before func(addr string, requests int) error
-	once   func(addr string) error                                            // what all runs read
-	own    func(addr string, clients, pipeline, requests int) (result, error) // takes the place of redis-benchmark
+	setup  func(addr string) error                                            // creates the data that all runs read
+	driver func(addr string, clients, pipeline, requests int) (result, error) // replaces redis-benchmark
 }
 
-// tests are all tests. The pushes, pops and ranges are redis-benchmark's own, which would fill the list again for every run of a range.
+// tests returns all tests. Pushes and pops use redis-benchmark's built-in tests. Ranges do not, because the built-in test would refill the list for every run.
 func tests() []test {
 	set := map[int]float64{1: 1.0, 16: 1.2, 64: 1.2}
 	get := map[int]float64{1: 1.0, 16: 1.1, 64: 1.2}
@@ -50,25 +50,25 @@ func tests() []test {
 		{name: "SET", group: "strings", goals: set},
 		{name: "GET", group: "strings", goals: get},
 		{name: "MSET", group: "writes", goals: write},
-		{name: "LPUSH", group: "writes", goals: write, before: without("mylist")},
-		{name: "RPUSH", group: "writes", goals: write, before: without("mylist")},
-		{name: "LPOP", group: "writes", goals: write, needs: []string{"RPUSH"}, before: filled("mylist", "RPUSH")},
-		{name: "RPOP", group: "writes", goals: write, needs: []string{"RPUSH"}, before: filled("mylist", "RPUSH")},
-		{name: "SADD", group: "writes", goals: write, before: without("myset")},
-		{name: "SPOP", group: "writes", goals: write, needs: []string{"SADD"}, before: filled("myset", "SADD")},
-		{name: "HSET", group: "writes", goals: write, before: without("myhash")},
-		{name: "ZADD", group: "writes", goals: write, before: without("myzset")},
-		{name: "ZPOPMIN", group: "writes", goals: write, needs: []string{"ZADD"}, before: filled("myzset", "ZADD")},
-		{name: "LRANGE_100", group: "lrange", goals: lrange, command: []string{"LRANGE", "bench:list", "0", "99"}, once: list},
-		{name: "LRANGE_600", group: "lrange", goals: lrange, command: []string{"LRANGE", "bench:list", "0", "599"}, once: list},
-		{name: "HGETALL_1000", group: "hot", goals: hot, command: []string{"HGETALL", "bench:hash"}, trial: hotTrial,
-			once: collection(hotFields, "HSET", "bench:hash", false, true)},
-		{name: "ZRANGE_10000", group: "hot", goals: hot, command: []string{"ZRANGE", "bench:zset", "0", "-1"}, trial: hotTrial,
-			once: collection(hotItems, "ZADD", "bench:zset", true, false)},
-		{name: "SMEMBERS_10000", group: "hot", goals: hot, command: []string{"SMEMBERS", "bench:set"}, trial: hotTrial,
-			once: collection(hotItems, "SADD", "bench:set", false, false)},
-		{name: "ZRANK_1000000", group: "hot", goals: hot, command: []string{"ZRANK", "bench:ranks", "key:__rand_int__"}, random: hotRanks,
-			once: collection(hotRanks, "ZADD", "bench:ranks", true, false)},
+		{name: "LPUSH", group: "writes", goals: write, before: deleteKey("mylist")},
+		{name: "RPUSH", group: "writes", goals: write, before: deleteKey("mylist")},
+		{name: "LPOP", group: "writes", goals: write, needs: []string{"RPUSH"}, before: fillCollection("mylist", "RPUSH")},
+		{name: "RPOP", group: "writes", goals: write, needs: []string{"RPUSH"}, before: fillCollection("mylist", "RPUSH")},
+		{name: "SADD", group: "writes", goals: write, before: deleteKey("myset")},
+		{name: "SPOP", group: "writes", goals: write, needs: []string{"SADD"}, before: fillCollection("myset", "SADD")},
+		{name: "HSET", group: "writes", goals: write, before: deleteKey("myhash")},
+		{name: "ZADD", group: "writes", goals: write, before: deleteKey("myzset")},
+		{name: "ZPOPMIN", group: "writes", goals: write, needs: []string{"ZADD"}, before: fillCollection("myzset", "ZADD")},
+		{name: "LRANGE_100", group: "lrange", goals: lrange, command: []string{"LRANGE", "bench:list", "0", "99"}, setup: list},
+		{name: "LRANGE_600", group: "lrange", goals: lrange, command: []string{"LRANGE", "bench:list", "0", "599"}, setup: list},
+		{name: "HGETALL_1000", group: "hot", goals: hot, command: []string{"HGETALL", "bench:hash"}, calibrationRequests: hotCalibrationRequests,
+			setup: collection(hotFields, "HSET", "bench:hash", false, true)},
+		{name: "ZRANGE_10000", group: "hot", goals: hot, command: []string{"ZRANGE", "bench:zset", "0", "-1"}, calibrationRequests: hotCalibrationRequests,
+			setup: collection(hotItems, "ZADD", "bench:zset", true, false)},
+		{name: "SMEMBERS_10000", group: "hot", goals: hot, command: []string{"SMEMBERS", "bench:set"}, calibrationRequests: hotCalibrationRequests,
+			setup: collection(hotItems, "SADD", "bench:set", false, false)},
+		{name: "ZRANK_1000000", group: "hot", goals: hot, command: []string{"ZRANK", "bench:ranks", "key:__rand_int__"}, randomRange: hotRanks,
+			setup: collection(hotRanks, "ZADD", "bench:ranks", true, false)},
 	}
 	all = append(all, streamTests(write)...)
 	all = append(all, scriptTests(write)...)
@@ -77,8 +77,8 @@ func tests() []test {
 		for p := range t.goals {
 			t.pipelines = append(t.pipelines, p)
 		}
-		if t.trial == 0 {
-			t.trial = trialSize
+		if t.calibrationRequests == 0 {
+			t.calibrationRequests = calibrationRequests
 		}
 		own, _, _ := strings.Cut(t.name, "_")
 		t.needs = append(t.needs, own)
@@ -118,27 +118,27 @@ func choose(list string) (chosen []test, err error) {
 	return chosen, nil
 }
 
-// prepare makes the data that all runs of the tests read, if the server knows the commands.
+// prepare creates the data that all runs of the tests read, if the server supports the commands.
 func prepare(addr string, of []test) error {
 	for _, t := range of {
-		if t.once == nil {
+		if t.setup == nil {
 			continue
 		}
-		if ok, err := knows(addr, t.needs...); err != nil {
+		if ok, err := supports(addr, t.needs...); err != nil {
 			return err
 		} else if !ok {
 			continue
 		}
-		if err := t.once(addr); err != nil {
+		if err := t.setup(addr); err != nil {
 			return fmt.Errorf("what %s reads: %w", t.name, err)
 		}
 	}
 	return nil
 }
 
-// knows reports whether the server has all the commands.
-func knows(addr string, commands ...string) (bool, error) {
-	c, err := wire.Dial(addr, askMax)
+// supports reports whether the server has all the commands.
+func supports(addr string, commands ...string) (bool, error) {
+	c, err := wire.Dial(addr, requestTimeout)
 	if err != nil {
 		return false, err
 	}
@@ -156,7 +156,7 @@ func knows(addr string, commands ...string) (bool, error) {
 }
 
 func remove(addr string, names ...string) error {
-	c, err := wire.Dial(addr, askMax)
+	c, err := wire.Dial(addr, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -165,12 +165,12 @@ func remove(addr string, names ...string) error {
 	return err
 }
 
-func without(key string) func(string, int) error {
+func deleteKey(key string) func(string, int) error {
 	return func(addr string, _ int) error { return remove(addr, key) }
 }
 
-// filled makes a collection with as many elements as the run has requests, so that it is never empty.
-func filled(key, command string) func(string, int) error {
+// fillCollection creates a collection with one element per request, so that it never becomes empty.
+func fillCollection(key, command string) func(string, int) error {
 	return func(addr string, requests int) error {
 		if err := remove(addr, key); err != nil {
 			return err
@@ -186,7 +186,7 @@ func list(addr string) error {
 
 // collection adds elements "key:000000000017" to a key, with scores or values if the command needs them.
 func collection(n int, command, key string, scores, values bool) func(string) error {
-	const at = 100 // elements of one command
+	const at = 100 // elements per command
 	return func(addr string) error {
 		_, err := load.Each(load.Options{Addr: addr, Connections: 4, Pipeline: 16}, (n+at-1)/at, func(dst []string, i int) []string {
 			dst = append(dst, command, key)

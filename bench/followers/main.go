@@ -1,6 +1,4 @@
-// Followers tells what clients that follow the log of changes cost the writers beside them. As many clients are connected all the time. They are idle and
-// follow by turns, and the program prints the writes per second beside followers over those beside idle clients, as the mean of all rounds. The clients run
-// on the same processors as the server, so it prints what they take of them.
+// Followers measures how much consumers of the change feed slow down concurrent writers. The same number of clients is connected all the time, and they alternate between being idle and consuming. The program prints the write rate with consumers divided by the rate with idle clients, averaged over all rounds. The clients share the CPUs with the server, so it also prints their CPU use.
 //
 //	go run ./bench/followers -followers 100
 package main
@@ -21,13 +19,13 @@ import (
 
 const (
 	startMax = time.Minute
-	settle   = 1500 * time.Millisecond // until followers are all there, or forgotten
+	settle   = 1500 * time.Millisecond // for the server to register or forget all consumers
 	endless  = "1000000000"
 )
 
 type options struct {
 	server, name, pipeline string
-	followers, rounds      int
+	consumers, rounds      int
 	length                 time.Duration
 }
 
@@ -36,7 +34,7 @@ func main() {
 	flag.StringVar(&o.server, "server", "redoubt", "redoubt, or a command line with {port} and {dir}")
 	flag.StringVar(&o.name, "name", "__changes__", "what they follow")
 	flag.StringVar(&o.pipeline, "pipeline", "1", "requests in flight for each of 50 writers")
-	flag.IntVar(&o.followers, "followers", 100, "clients that follow")
+	flag.IntVar(&o.consumers, "followers", 100, "clients that follow")
 	flag.IntVar(&o.rounds, "rounds", 8, "how often they come")
 	flag.DurationVar(&o.length, "length", 2*time.Second, "of a measurement")
 	flag.Parse()
@@ -61,41 +59,41 @@ func run(o *options) error {
 	if err := writers.Start(); err != nil {
 		return err
 	}
-	defer writers.Wait() // was killed, so its error says nothing
+	defer writers.Wait() // it was killed, so its error is meaningless
 	defer writers.Process.Kill()
 	conn, err := wire.Dial(srv.Addr, startMax)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	var idle, beside, ratios, processor float64
+	var idle, active, ratios, cpuSeconds float64
 	var seen atomic.Int64
 	for range o.rounds {
-		list, err := connect(srv.Addr, o.followers)
+		list, err := connect(srv.Addr, o.consumers)
 		if err != nil {
 			return err
 		}
-		a, err := writes(conn, o.length)
+		a, err := writeRate(conn, o.length)
 		if err != nil {
 			return err
 		}
-		before, began := load.Processor(os.Getpid()), time.Now()
+		before, began := load.CPUSeconds(os.Getpid()), time.Now()
 		for _, c := range list {
-			go follow(c, o.name, &seen)
+			go consume(c, o.name, &seen)
 		}
-		b, err := writes(conn, o.length)
+		b, err := writeRate(conn, o.length)
 		if err != nil {
 			return err
 		}
-		processor += (load.Processor(os.Getpid()) - before) / time.Since(began).Seconds()
+		cpuSeconds += (load.CPUSeconds(os.Getpid()) - before) / time.Since(began).Seconds()
 		for _, c := range list {
 			c.Close()
 		}
-		idle, beside, ratios = idle+a, beside+b, ratios+b/a
+		idle, active, ratios = idle+a, active+b, ratios+b/a
 	}
 	n := float64(o.rounds)
-	fmt.Printf("%.0f writes per second beside %d idle clients, %.0f while they follow: %.3f\n", idle/n, o.followers, beside/n, ratios/n)
-	fmt.Printf("The followers saw %d changes, and took %.2f of a processor.\n", seen.Load(), processor/n)
+	fmt.Printf("%.0f writes per second beside %d idle clients, %.0f while they follow: %.3f\n", idle/n, o.consumers, active/n, ratios/n)
+	fmt.Printf("The followers saw %d changes, and took %.2f of a processor.\n", seen.Load(), cpuSeconds/n)
 	return nil
 }
 
@@ -110,8 +108,8 @@ func connect(addr string, n int) (list []*wire.Conn, err error) {
 	return list, nil
 }
 
-// writes is how many revisions there are in a second.
-func writes(conn *wire.Conn, length time.Duration) (float64, error) {
+// writeRate returns the number of revisions per second.
+func writeRate(conn *wire.Conn, length time.Duration) (float64, error) {
 	time.Sleep(settle)
 	began := time.Now()
 	from, err := conn.Do("REVISION")
@@ -123,8 +121,8 @@ func writes(conn *wire.Conn, length time.Duration) (float64, error) {
 	return float64(to.Int-from.Int) / time.Since(began).Seconds(), err
 }
 
-// follow reads all changes from now on, until the connection is closed.
-func follow(c *wire.Conn, name string, seen *atomic.Int64) {
+// consume reads all new changes until the connection is closed.
+func consume(c *wire.Conn, name string, seen *atomic.Int64) {
 	for id := "$"; ; {
 		r, err := c.Do("XREAD", "BLOCK", "0", "STREAMS", name, id)
 		if err != nil || len(r.Elems) == 0 {

@@ -1,4 +1,4 @@
-// Package load writes keys and elements into a server as fast as it takes them, and measures latencies. The benchmarks share it.
+// Package load writes keys and elements to a server as fast as it accepts them, and measures latencies. The benchmarks share it.
 package load
 
 import (
@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	nameBytes = 16 // of a key: "key:" and twelve digits, as redis-benchmark makes them
+	nameBytes = 16 // length of a key: "key:" and twelve digits, like the keys of redis-benchmark
 	replyMax  = 2 * time.Minute
 )
 
-// Options of Fill and Each.
+// Options configures Fill and Each.
 type Options struct {
 	Addr        string
 	Keys        int
@@ -131,7 +131,7 @@ func exchange(c *wire.Conn, n int) error {
 // Name returns the name of a key, 16 bytes.
 func Name(key int) string { return fmt.Sprintf("key:%0*d", nameBytes-len("key:"), key) }
 
-// Value returns text that depends only on the seed and does not compress, so that the use of disk is the true one.
+// Value returns incompressible text that depends only on the seed, so that disk usage is realistic.
 func Value(seed uint64, size int) string {
 	const letters = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_"
 	out := make([]byte, 0, size+8)
@@ -161,8 +161,8 @@ func (l Latencies) At(q float64) time.Duration {
 	return s[min(int(q*float64(len(s))), len(s)-1)]
 }
 
-// Disk returns the bytes that a directory takes on its file system.
-func Disk(dir string) int64 {
+// DiskUsage returns the bytes that a directory occupies on its file system.
+func DiskUsage(dir string) int64 {
 	var total int64
 	filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {

@@ -10,13 +10,12 @@ import (
 	"time"
 )
 
-// Profiled returns the directives that a server needs for Profile, on a port that is free.
-func Profiled(port int) []string {
+// ProfileArgs returns the directives that a server needs for Profile. port must be free.
+func ProfileArgs(port int) []string {
 	return []string{"--metrics-port", strconv.Itoa(port), "--enable-debug-command", "local"}
 }
 
-// Profile makes a server record a profile of its processor time while work runs, and writes it to a file. The server counts in whole seconds, so it
-// takes at least one.
+// Profile makes a server record a CPU profile while work runs, and writes it to a file. The server profiles whole seconds, so this takes at least one.
 func Profile(port int, took time.Duration, file string, work func() error) error {
 	done := make(chan error, 1)
 	go func() {

@@ -8,7 +8,7 @@ import (
 
 // footprint is the resident memory of a process in bytes.
 type footprint struct {
-	anonymous int64 // its own: heaps, stacks, what it has written
+	anonymous int64 // private memory: heaps, stacks and written pages
 	file      int64 // pages of files, that is the program and its libraries; the system may drop them and read them again
 }
 

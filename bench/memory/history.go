@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	compactMax  = 10 * time.Minute
-	compactAsks = 200 * time.Millisecond
+	compactMax          = 10 * time.Minute
+	compactPollInterval = 200 * time.Millisecond
 )
 
 // compact removes the server's history. A load of a million elements fills it with the states before each element was added.
@@ -26,7 +26,7 @@ func compact(srv *process.Server) (time.Duration, error) {
 	if err == nil {
 		_, err = c.Do("COMPACT", fmt.Sprint(now.Int))
 	}
-	tick := time.NewTicker(compactAsks)
+	tick := time.NewTicker(compactPollInterval)
 	defer tick.Stop()
 	for err == nil {
 		<-tick.C
@@ -41,9 +41,8 @@ func compact(srv *process.Server) (time.Duration, error) {
 	return time.Since(began), err
 }
 
-// parts prints the server's own account of its memory, and the resident memory beyond that. The rest is negative if some of the named memory, such as
-// a memtable, was not touched yet.
-func parts(srv *process.Server) {
+// printBreakdown prints the server's own breakdown of its memory, and the resident memory that it does not account for. That remainder is negative if some of the reported memory, such as a memtable, has not been touched yet.
+func printBreakdown(srv *process.Server) {
 	c, err := wire.Dial(srv.Addr, time.Minute)
 	if err != nil {
 		return

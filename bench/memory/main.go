@@ -1,5 +1,4 @@
-// Memory loads millions of keys or elements into a server and prints what they cost: time to load, resident memory and disk for each, and the time to
-// start again. shapes.go lists the kinds of data.
+// Memory loads millions of keys or elements into a server and prints what they cost: load time, resident memory and disk space per element, and restart time. shapes.go lists the kinds of data.
 //
 //	make bench-memory
 //	go run ./bench/memory -keys 10000000 -server redoubt -ttl 24h
@@ -7,11 +6,11 @@
 //	go run ./bench/memory -elements
 //	go run ./bench/memory -elements -shape list
 //
-// redoubt keeps history, which is compacted after the load. The memory before and after is printed.
+// redoubt retains history, which is compacted after the load. Memory is printed before and after.
 //
-// The table has the processor time of the server beside the time on the clock, since it is reliable on a busy machine.
+// The table shows the server's CPU time next to wall-clock time, since CPU time is reliable on a busy machine.
 //
-// redis-server starts again from an RDB file (SAVE), its fastest way. redoubt starts from its directory after a kill -9, and after a clean stop.
+// redis-server restarts from an RDB file (SAVE), which is its fastest way. redoubt restarts from its directory, once after kill -9 and once after a clean shutdown.
 package main
 
 import (
@@ -33,8 +32,8 @@ const (
 	stopMax  = 2 * time.Minute
 	saveMax  = 10 * time.Minute
 
-	// redisAgain starts redis-server from its RDB file.
-	redisAgain = "redis-server --port {port} --dir {dir} --appendonly no --save ''"
+	// redisFromRDB starts redis-server from its RDB file.
+	redisFromRDB = "redis-server --port {port} --dir {dir} --appendonly no --save ''"
 )
 
 type options struct {
@@ -45,7 +44,7 @@ type options struct {
 	server     string
 	dir        string
 	pipeline   int
-	rest       time.Duration // pause before memory is measured
+	settleTime time.Duration // pause before memory is measured
 }
 
 func main() {
@@ -57,7 +56,7 @@ func main() {
 	flag.StringVar(&o.server, "server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 	flag.StringVar(&o.dir, "dir", "", "a folder on the disk to measure; empty is the system's for temporary files")
 	flag.IntVar(&o.pipeline, "pipeline", 256, "requests in flight per connection")
-	flag.DurationVar(&o.rest, "rest", 30*time.Second, "how long a server is left alone before its memory is looked at: both give back late what a load has freed")
+	flag.DurationVar(&o.settleTime, "rest", 30*time.Second, "how long a server is left alone before its memory is looked at: both give back late what a load has freed")
 	table := flag.Bool("elements", false, "both servers, all collections that have a ratio to reach or the one of -shape, as a table")
 	flag.Parse()
 	var err error
@@ -96,31 +95,31 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(o.rest)
+	time.Sleep(o.settleTime)
 	empty, _ := footprintOf(srv.Pid)
 	took, err := o.shape.load(o, srv.Addr)
 	if err != nil {
 		srv.Kill()
 		return fmt.Errorf("%w\n%s", err, srv.Tail())
 	}
-	fmt.Printf("%s: %d %s\n", o.server, o.keys, o.shape.says(o))
-	fmt.Printf("  load          %8.1f s   %.0f a second, %.1f s of processor\n", took.Seconds(), float64(o.keys)/took.Seconds(), load.Processor(srv.Pid))
+	fmt.Printf("%s: %d %s\n", o.server, o.keys, o.shape.describe(o))
+	fmt.Printf("  load          %8.1f s   %.0f a second, %.1f s of processor\n", took.Seconds(), float64(o.keys)/took.Seconds(), load.CPUSeconds(srv.Pid))
 	report(o, "after load", srv, empty, dir)
 	if strings.HasPrefix(command, "redis-server") {
-		return againRedis(o, srv, port, dir)
+		return restartRedis(o, srv, port, dir)
 	}
-	parts(srv)
+	printBreakdown(srv)
 	if took, err = compact(srv); err != nil {
 		return err
 	}
 	fmt.Printf("  compaction    %8.1f s\n", took.Seconds())
 	report(o, "history compacted", srv, empty, dir)
-	parts(srv)
-	return again(o, srv, command, port, dir)
+	printBreakdown(srv)
+	return restartTwice(o, srv, command, port, dir)
 }
 
-// againRedis saves, starts from the RDB file and checks the number of keys.
-func againRedis(o options, srv *process.Server, port int, dir string) error {
+// restartRedis saves, starts from the RDB file and checks the number of keys.
+func restartRedis(o options, srv *process.Server, port int, dir string) error {
 	c, err := wire.Dial(srv.Addr, saveMax)
 	if err != nil {
 		return err
@@ -132,11 +131,11 @@ func againRedis(o options, srv *process.Server, port int, dir string) error {
 	c.Close()
 	fmt.Printf("  SAVE          %8.1f s\n", time.Since(began).Seconds())
 	srv.Kill()
-	return restart(o, "start from RDB", redisAgain, port, dir)
+	return restart(o, "start from RDB", redisFromRDB, port, dir)
 }
 
-// again starts after a kill and after a clean stop.
-func again(o options, srv *process.Server, command string, port int, dir string) error {
+// restartTwice restarts the server after a kill, and again after a clean shutdown.
+func restartTwice(o options, srv *process.Server, command string, port int, dir string) error {
 	srv.Kill()
 	if err := restart(o, "start, killed", command, port, dir); err != nil {
 		return err
@@ -152,7 +151,7 @@ func restart(o options, what, command string, port int, dir string) error {
 		return err
 	}
 	defer srv.Kill()
-	fmt.Printf("  %-14s%8.1f s   %.1f s of processor\n", what, time.Since(began).Seconds(), load.Processor(srv.Pid))
+	fmt.Printf("  %-14s%8.1f s   %.1f s of processor\n", what, time.Since(began).Seconds(), load.CPUSeconds(srv.Pid))
 	report(o, "", srv, footprint{}, dir)
 	c, err := wire.Dial(srv.Addr, saveMax)
 	if err != nil {
@@ -167,12 +166,12 @@ func restart(o options, what, command string, port int, dir string) error {
 
 // report prints memory and disk. It adds the memory of an empty process, since that is most of the total for few elements.
 func report(o options, when string, srv *process.Server, empty footprint, dir string) {
-	time.Sleep(o.rest)
+	time.Sleep(o.settleTime)
 	now, err := footprintOf(srv.Pid)
 	if err != nil {
 		return
 	}
-	disk := load.Disk(dir)
+	disk := load.DiskUsage(dir)
 	per := func(n int64) string { return strconv.FormatFloat(float64(n)/float64(o.keys), 'f', 1, 64) }
 	fmt.Printf("  resident      %s, %s bytes each", now, per(now.total()))
 	if when != "" {

@@ -10,24 +10,24 @@ import (
 )
 
 const (
-	fields     = 10 // of each of many hashes
-	fieldBytes = 16 // of a value of a field, and of an item of a list
+	fields     = 10 // per hash, in the shape with many hashes
+	fieldBytes = 16 // length of a field's value, and of a list item
 )
 
 // shape is a kind of data of which millions are loaded: keys with a value, or elements of one collection.
 type shape struct {
-	name string
-	text string
+	name        string
+	description string
 	// returns the i-th command of the load; if nil, load.Fill writes the keys
 	command func(dst []string, i int) []string
-	count   []string // command that returns their number
-	goal    float64  // times the memory of Redis, at most; 0 is none
+	count   []string // command that returns the number of keys or elements
+	goal    float64  // target, as a multiple of Redis' memory; 0 means none
 }
 
 // shapes are all kinds. Members are names of 16 bytes, so that only the structure around them differs.
 var shapes = []shape{
-	{name: "keys", text: "keys of 16 bytes"},
-	{name: "hashes", text: "hashes of 10 fields of 7 bytes with values of 16",
+	{name: "keys", description: "keys of 16 bytes"},
+	{name: "hashes", description: "hashes of 10 fields of 7 bytes with values of 16",
 		command: func(dst []string, i int) []string {
 			dst = append(dst, "HSET", load.Name(i))
 			for f := range fields {
@@ -36,31 +36,31 @@ var shapes = []shape{
 			return dst
 		},
 		count: []string{"DBSIZE"}, goal: elementsGoal},
-	{name: "hash", text: "fields of one hash, 16 bytes with values of 16",
+	{name: "hash", description: "fields of one hash, 16 bytes with values of 16",
 		command: func(dst []string, i int) []string {
 			return append(dst, "HSET", "big", load.Name(i), load.Value(uint64(i), fieldBytes))
 		},
 		count: []string{"HLEN", "big"}, goal: elementsGoal},
-	{name: "zset", text: "members of one sorted set, 16 bytes each",
+	{name: "zset", description: "members of one sorted set, 16 bytes each",
 		command: func(dst []string, i int) []string {
 			return append(dst, "ZADD", "big", strconv.Itoa(i*7919%1_000_003), load.Name(i))
 		},
 		count: []string{"ZCARD", "big"}, goal: elementsGoal},
-	{name: "list", text: "items of one list, 16 bytes each",
+	{name: "list", description: "items of one list, 16 bytes each",
 		command: func(dst []string, i int) []string {
 			return append(dst, "RPUSH", "big", load.Value(uint64(i), fieldBytes))
 		},
 		count: []string{"LLEN", "big"}, goal: elementsGoal},
-	{name: "ints", text: "integers of one set",
+	{name: "ints", description: "integers of one set",
 		command: func(dst []string, i int) []string { return append(dst, "SADD", "big", strconv.Itoa(i*31)) },
 		count:   []string{"SCARD", "big"}, goal: elementsGoal},
-	{name: "stream", text: "entries of one stream, three small fields each",
+	{name: "stream", description: "entries of one stream, three small fields each",
 		command: func(dst []string, i int) []string {
 			n := strconv.Itoa(i)
 			return append(dst, "XADD", "big", "*", "user", n, "page", "p"+n, "ms", strconv.Itoa(i%1000))
 		},
 		count: []string{"XLEN", "big"}, goal: streamGoal},
-	{name: "set", text: "members of one set, 16 bytes each",
+	{name: "set", description: "members of one set, 16 bytes each",
 		command: func(dst []string, i int) []string { return append(dst, "SADD", "big", load.Name(i)) },
 		count:   []string{"SCARD", "big"}},
 }
@@ -81,12 +81,12 @@ func shapeOf(name string) (shape, error) {
 	return shape{}, fmt.Errorf("no shape is called %q; there are %q", name, shapeNames())
 }
 
-// says describes what is loaded.
-func (s shape) says(o options) string {
+// describe describes what is loaded.
+func (s shape) describe(o options) string {
 	if s.command == nil {
-		return fmt.Sprintf("%s, values of %d bytes, ttl %s", s.text, o.valueBytes, o.ttl)
+		return fmt.Sprintf("%s, values of %d bytes, ttl %s", s.description, o.valueBytes, o.ttl)
 	}
-	return s.text
+	return s.description
 }
 
 func (s shape) load(o options, addr string) (time.Duration, error) {

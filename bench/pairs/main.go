@@ -1,14 +1,11 @@
-// Pairs compares two servers, or two builds of this one. In half a minute it shows a difference of one or two percent, though the speed of the
-// machine may vary by a third meanwhile.
+// Pairs compares two servers, or two builds of this one. In half a minute it detects a difference of one or two percent, even if the speed of the machine varies by a third during that time.
 //
-// Each server has its own clients, redis-benchmark, which are stopped and continued by signals (SIGSTOP, SIGCONT). The pairs of server and
-// clients take turns of a fifth of a second. Each round gives the ratio of two neighbouring turns. The program prints the mean of all rounds
-// with its standard error. It leaves out a tenth of the rounds at either end, since they are disturbed by the disk.
+// Each server has its own redis-benchmark process, which is paused and resumed with SIGSTOP and SIGCONT. The two servers run alternately for a fifth of a second each, and every round yields the ratio of two adjacent runs. The program prints the mean of all rounds with its standard error. It drops the highest and the lowest tenth of the ratios, because the disk disturbs some rounds.
 //
 //	go run ./bench/pairs -test LPUSH -pipeline 16
 //	go run ./bench/pairs -a "/tmp/before --port {port} --dir {dir}" -b redoubt -test SET
 //
-// The load begins anew in each round. A server that adapts to its load over seconds needs longer rounds: -seconds 2.
+// The load restarts in each round. A server that takes seconds to adapt to its load needs longer rounds: -seconds 2.
 package main
 
 import (
@@ -32,7 +29,7 @@ import (
 const (
 	startMax = time.Minute
 	warmUp   = time.Second           // for each server, before the first round
-	lead     = 30 * time.Millisecond // the beginning of a round, which is not counted
+	rampUp   = 30 * time.Millisecond // the beginning of a round, which is not counted
 	endless  = 1_000_000_000         // requests: redis-benchmark counts in 32 bits
 )
 
@@ -44,13 +41,13 @@ type options struct {
 	seconds        float64
 }
 
-// side is a server with its clients.
-type side struct {
+// contender is a server with its clients.
+type contender struct {
 	srv      *process.Server
 	conn     *wire.Conn
 	clients  *exec.Cmd
-	ended    chan struct{}   // closed when the clients have
-	said     strings.Builder // their error messages, complete when ended is closed
+	exited   chan struct{}   // closed when redis-benchmark has exited
+	stderr   strings.Builder // of redis-benchmark; complete once exited is closed
 	answered int64
 	cpu      float64 // seconds
 	rates    []float64
@@ -82,34 +79,34 @@ func run(o options) error {
 		return err
 	}
 	defer os.RemoveAll(base)
-	var sides [2]*side
+	var contenders [2]*contender
 	for i, name := range o.commands {
-		if sides[i], err = start(o, name, base); err != nil {
+		if contenders[i], err = start(o, name, base); err != nil {
 			return err
 		}
-		defer sides[i].kill()
+		defer contenders[i].kill()
 	}
 	for round := range o.rounds {
-		for i := range sides {
-			if err := sides[(round+i)%2].work(time.Duration(o.seconds * float64(time.Second))); err != nil {
+		for i := range contenders {
+			if err := contenders[(round+i)%2].work(time.Duration(o.seconds * float64(time.Second))); err != nil {
 				return err
 			}
 		}
 	}
-	a, b := sides[0], sides[1]
-	mean, off := ratio(a.rates, b.rates)
+	a, b := contenders[0], contenders[1]
+	mean, stdErr := ratio(a.rates, b.rates)
 	fmt.Printf("%s, pipeline %s, %s clients: a %.0f, b %.0f per second; b / a = %.3f +- %.3f; processor of the servers: %.2f and %.2f us a request\n",
-		o.test, o.pipeline, o.clients, average(a.rates), average(b.rates), mean, off, 1e6*a.cpu/float64(a.answered), 1e6*b.cpu/float64(b.answered))
+		o.test, o.pipeline, o.clients, average(a.rates), average(b.rates), mean, stdErr, 1e6*a.cpu/float64(a.answered), 1e6*b.cpu/float64(b.answered))
 	return nil
 }
 
-// start lets the clients work for a while, and stops them.
-func start(o options, name, base string) (*side, error) {
+// start starts a server and its clients, lets them warm up, and pauses the clients.
+func start(o options, name, base string) (*contender, error) {
 	srv, err := process.Serve(name, base, startMax)
 	if err != nil {
 		return nil, err
 	}
-	s := &side{srv: srv, ended: make(chan struct{})}
+	s := &contender{srv: srv, exited: make(chan struct{})}
 	var test []string
 	if s.conn, err = wire.Dial(srv.Addr, startMax); err == nil {
 		test, err = s.prepare(o.test)
@@ -117,7 +114,7 @@ func start(o options, name, base string) (*side, error) {
 	if err == nil {
 		s.clients = exec.Command("redis-benchmark", append([]string{"-p", strconv.Itoa(srv.Port), "-P", o.pipeline, "-c", o.clients,
 			"-n", strconv.Itoa(endless), "-d", "64", "-r", "100000", "-q"}, test...)...)
-		s.clients.Stderr = &s.said
+		s.clients.Stderr = &s.stderr
 		err = s.clients.Start()
 	}
 	if err != nil {
@@ -125,13 +122,13 @@ func start(o options, name, base string) (*side, error) {
 		return nil, err
 	}
 	go func() {
-		defer close(s.ended)
-		s.clients.Wait() // they should not have ended, so the reason does not matter
+		defer close(s.exited)
+		s.clients.Wait() // any exit is unexpected, so the reason does not matter
 	}()
 	select {
-	case <-s.ended:
+	case <-s.exited:
 		srv.Kill()
-		return nil, fmt.Errorf("redis-benchmark has ended at once; is there a test %q? %s", o.test, s.said.String())
+		return nil, fmt.Errorf("redis-benchmark has ended at once; is there a test %q? %s", o.test, s.stderr.String())
 	case <-time.After(warmUp):
 	}
 	if err := s.signal(syscall.SIGSTOP); err != nil {
@@ -141,8 +138,8 @@ func start(o options, name, base string) (*side, error) {
 	return s, nil
 }
 
-// prepare returns the arguments by which redis-benchmark runs a test. For EVALSHA it loads the script; the rates then count its INCR too.
-func (s *side) prepare(test string) ([]string, error) {
+// prepare returns the arguments of redis-benchmark for a test. For EVALSHA it loads the script; the rates then include the script's INCR.
+func (s *contender) prepare(test string) ([]string, error) {
 	if test != "EVALSHA" {
 		return []string{"-t", test}, nil
 	}
@@ -150,27 +147,27 @@ func (s *side) prepare(test string) ([]string, error) {
 	return []string{"EVALSHA", sha.Text, "1", "counter:__rand_int__"}, err
 }
 
-func (s *side) kill() {
+func (s *contender) kill() {
 	s.clients.Process.Kill()
-	<-s.ended
+	<-s.exited
 	s.srv.Kill()
 }
 
-// signal also returns an error if the clients have ended, for example because their server has.
-func (s *side) signal(which syscall.Signal) error {
+// signal signals redis-benchmark. It fails if that has exited, for example because its server did.
+func (s *contender) signal(which syscall.Signal) error {
 	if err := s.clients.Process.Signal(which); err != nil {
 		return fmt.Errorf("redis-benchmark: %w; the server said:\n%s", err, s.srv.Tail())
 	}
 	return nil
 }
 
-// work lets the clients work for this long.
-func (s *side) work(d time.Duration) error {
+// work resumes the clients for the duration d, and records their rate.
+func (s *contender) work(d time.Duration) error {
 	if err := s.signal(syscall.SIGCONT); err != nil {
 		return err
 	}
-	time.Sleep(lead)
-	cpu, began := load.Processor(s.srv.Pid), time.Now()
+	time.Sleep(rampUp)
+	cpu, began := load.CPUSeconds(s.srv.Pid), time.Now()
 	from, err := s.count()
 	if err != nil {
 		return err
@@ -182,13 +179,13 @@ func (s *side) work(d time.Duration) error {
 	}
 	s.rates = append(s.rates, float64(to-from)/time.Since(began).Seconds())
 	s.answered += to - from
-	s.cpu += load.Processor(s.srv.Pid) - cpu
+	s.cpu += load.CPUSeconds(s.srv.Pid) - cpu
 	return s.signal(syscall.SIGSTOP)
 }
 
 var processed = regexp.MustCompile(`total_commands_processed:(\d+)`)
 
-func (s *side) count() (int64, error) {
+func (s *contender) count() (int64, error) {
 	info, err := s.conn.Do("INFO", "stats")
 	if err != nil {
 		return 0, err
@@ -201,7 +198,7 @@ func (s *side) count() (int64, error) {
 }
 
 // ratio returns the mean of b / a over the rounds, and its standard error.
-func ratio(a, b []float64) (mean, off float64) {
+func ratio(a, b []float64) (mean, stdErr float64) {
 	r := make([]float64, len(a))
 	for i := range a {
 		r[i] = b[i] / a[i]
@@ -210,10 +207,10 @@ func ratio(a, b []float64) (mean, off float64) {
 	r = r[len(r)/10 : len(r)-len(r)/10]
 	mean = average(r)
 	for _, x := range r {
-		off += (x - mean) * (x - mean)
+		stdErr += (x - mean) * (x - mean)
 	}
 	n := float64(len(r))
-	return mean, math.Sqrt(off / max(n-1, 1) / n)
+	return mean, math.Sqrt(stdErr / max(n-1, 1) / n)
 }
 
 func average(list []float64) (mean float64) {

@@ -1,9 +1,8 @@
-// Package accounts makes the users of the group the accounts of a node.
+// Package accounts turns the group's users into the accounts of a node.
 //
-// Users belong to the group: they are lines in its state, and a change of them travels through the log (change.go). Follow makes accounts of the lines, with rights that are quick
-// to check. A session holds its account, so a change counts for all its sessions at once, and a command of a user without limits costs one comparison.
+// Users belong to the group: they are lines in its state, and changes to them go through the log (change.go). Update turns the lines into accounts, whose rights are fast to check. A session holds its account, so a change applies to all of a user's sessions at once, and a command of an unrestricted user costs one comparison.
 //
-// While the group has no users, each node uses those of its own configuration. They are handed to the group once (given.go).
+// While the group has no users, each node uses those in its own configuration. They are imported into the group once (startup.go).
 package accounts
 
 import (
@@ -19,88 +18,87 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// Account is a user as this node's sessions see it. Any goroutine may ask it.
+// Account is a user as this node's sessions see it. Any goroutine may use it.
 type Account struct {
 	Name   string
 	rights atomic.Pointer[acl.Rights]
 	user   atomic.Pointer[acl.User]
 }
 
-// Rights returns what the user may do; nil is everything.
+// Rights returns what the user may do; nil means everything.
 func (a *Account) Rights() *acl.Rights { return a.rights.Load() }
 
 // User returns the user, or nil once there is no such user any more.
 func (a *Account) User() *acl.User { return a.user.Load() }
 
-// Options are what Users need of the node around them.
+// Options are what Users needs from the node.
 type Options struct {
 	Conf     *conf.Set
 	Log      *slog.Logger
 	Commands *acl.Commands
-	// InForce tells whether all members know of users, so that the group can have them.
-	InForce func() bool
-	// Read calls f with the state, which stays as it is meanwhile. It is false without a state.
+	// Supported reports whether all members support users, so that the group can have them.
+	Supported func() bool
+	// Read calls f with the state, which does not change during the call. It returns false if no state is open.
 	Read func(f func(*keyspace.Space)) bool
 	// Propose sends a request through the log. It returns the reply, which is one line.
 	Propose func(request [][]byte) (string, error)
-	// Changed is called when sessions may have to end: those of the users that are named, and those that have not authenticated
-	// as any user. It must not block.
+	// Changed is called when sessions may have to be closed: those of the named users, and those that have not authenticated. It must not block.
 	Changed func(names []string)
-	// Ended returns when the sessions that Changed has ended are closed.
-	Ended func()
+	// AwaitClosed returns when the sessions affected by Changed are closed.
+	AwaitClosed func()
 }
 
-// Users are the accounts of a node. Any goroutine may ask them; changes come from one goroutine at a time.
+// Users are the accounts of a node. Any goroutine may read them; changes come from one goroutine at a time.
 type Users struct {
 	Options
-	Stranger   *Account // of a session that has not named its user yet, and has to
-	Shards     *Account // of the nodes of other shards
-	ConsoleKey string   // password of the web console, which has a session of its own on this node
+	Unauthenticated *Account // the account of a session that still has to log in
+	Shards          *Account // the account of the nodes of other shards
+	ConsoleKey      string   // password of the web console, which has a session of its own on this node
 
 	members, console *Account
-	normal           atomic.Pointer[Account] // the default user's
-	given            atomic.Pointer[given]   // what the configuration says, until the group has seen it
-	reviewing        atomic.Bool             // Review is at work
-	shared           atomic.Bool             // the list is the group's
+	defaultAccount   atomic.Pointer[Account]      // the default user's account
+	startup          atomic.Pointer[startupUsers] // the configured users, until the group has seen them
+	reviewing        atomic.Bool                  // Review is running
+	shared           atomic.Bool                  // the accounts are the group's, not the configuration's
 
-	mu    sync.RWMutex        // held for a few instructions
-	list  map[string]*Account // by name
-	notes map[string]string   // the server's own lines, in the state beside the users
+	mu            sync.RWMutex // held for a few instructions
+	byName        map[string]*Account
+	internalLines map[string]string // the server's own lines, stored in the state next to the users
 }
 
-// New returns the users of a new group: the default user alone, without limits.
+// New returns the users of a new group: only the default user, without restrictions.
 func New(o Options) *Users {
-	u := &Users{Options: o, Stranger: &Account{}, ConsoleKey: randomKey(), Shards: newOwn(o.Commands, "(shards)", "+raft|shard-call"), members: newMembers(o.Commands), console: &Account{Name: "(console)"}, list: map[string]*Account{}, notes: map[string]string{}}
-	u.Stranger.rights.Store(&acl.Rights{})
+	u := &Users{Options: o, Unauthenticated: &Account{}, ConsoleKey: randomKey(), Shards: newInternal(o.Commands, "(shards)", "+raft|shard-call"), members: newMembers(o.Commands), console: &Account{Name: "(console)"}, byName: map[string]*Account{}, internalLines: map[string]string{}}
+	u.Unauthenticated.rights.Store(&acl.Rights{})
 	u.console.user.Store(&acl.User{Name: u.console.Name})
 	u.put(acl.NewDefault())
 	return u
 }
 
-// put makes the account of a user, or brings it up to date.
+// put creates or updates the account of a user.
 func (u *Users) put(user *acl.User) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	a := u.list[user.Name]
+	a := u.byName[user.Name]
 	if a == nil {
 		a = &Account{Name: user.Name}
-		u.list[user.Name] = a
+		u.byName[user.Name] = a
 	}
 	a.rights.Store(u.Commands.Rights(user))
 	a.user.Store(user)
 	if user.Name == acl.Default {
-		u.normal.Store(a)
+		u.defaultAccount.Store(a)
 	}
 }
 
-// remove ends an account. Its sessions may do nothing any more, until they are closed.
+// remove deletes an account. Its sessions have no permissions until they are closed.
 func (u *Users) remove(name string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if a := u.list[name]; a != nil {
+	if a := u.byName[name]; a != nil {
 		a.rights.Store(&acl.Rights{})
 		a.user.Store(nil)
-		delete(u.list, name)
+		delete(u.byName, name)
 	}
 }
 
@@ -108,35 +106,35 @@ func (u *Users) remove(name string) {
 func (u *Users) Find(name string) *Account {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	return u.list[name]
+	return u.byName[name]
 }
 
 // All returns the users in order of their names.
 func (u *Users) All() (list []*acl.User) {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	for _, name := range slices.Sorted(maps.Keys(u.list)) {
-		list = append(list, u.list[name].User())
+	for _, name := range slices.Sorted(maps.Keys(u.byName)) {
+		list = append(list, u.byName[name].User())
 	}
 	return list
 }
 
-// Normal returns the account of clients that name no user.
-func (u *Users) Normal() *Account { return u.normal.Load() }
+// DefaultAccount returns the account of clients that name no user.
+func (u *Users) DefaultAccount() *Account { return u.defaultAccount.Load() }
 
 // Default returns the user of clients that name none.
-func (u *Users) Default() *acl.User { return u.Normal().User() }
+func (u *Users) Default() *acl.User { return u.DefaultAccount().User() }
 
-// Open tells whether clients need no password.
-func (u *Users) Open() bool { return u.Default().Open() }
+// NeedsNoPassword reports whether clients are served without a password.
+func (u *Users) NeedsNoPassword() bool { return u.Default().Open() }
 
-// Shared tells whether the users are the group's, and not those of this node's configuration.
+// Shared reports whether the users are the group's, and not those of this node's configuration.
 func (u *Users) Shared() bool { return u.shared.Load() }
 
-// Admits tells whether the arguments of AUTH are those of a user. Without arguments it tells whether clients need no password.
+// Admits reports whether the arguments of AUTH match a user. Without arguments it reports whether clients need no password.
 func (u *Users) Admits(args [][]byte) bool {
 	if len(args) == 0 {
-		return u.Open()
+		return u.NeedsNoPassword()
 	}
 	name := acl.Default
 	if len(args) > 1 {
@@ -146,31 +144,30 @@ func (u *Users) Admits(args [][]byte) bool {
 	return a != nil && a.User().Admits(args[len(args)-1])
 }
 
-func (u *Users) note(name string) string {
+func (u *Users) internalLine(name string) string {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	return u.notes[name]
+	return u.internalLines[name]
 }
 
-// Follow takes over changes from the state. Apply calls it with what a request has changed, with the store's lock held, and with all users when a state was opened. So a change
-// counts here before the client that asked for it has its reply.
-func (u *Users) Follow(changed []keyspace.User, all bool) {
+// Update applies changes from the state. Apply calls it with the store's lock held for the users that a request changed, and with all users when a state was opened. So a change takes effect here before the client that requested it gets its reply.
+func (u *Users) Update(changed []keyspace.User, all bool) {
 	if all && len(changed) == 0 && !u.shared.Load() {
 		return // a state without users: those of the configuration stay
 	}
-	wasOpen := u.Open()
+	wasOpen := u.NeedsNoPassword()
 	if u.shared.Store(true); all {
-		changed = u.andGone(changed)
+		changed = u.withRemovals(changed)
 	}
 	var concerned []string
 	for _, c := range changed {
 		switch {
 		case strings.HasPrefix(c.Name, " "):
 			u.mu.Lock()
-			u.notes[c.Name] = c.Line
+			u.internalLines[c.Name] = c.Line
 			u.mu.Unlock()
 		case c.Line == "" && c.Name == acl.Default:
-			if u.given.Load() == nil { // otherwise the default user of the configuration counts until the group has it
+			if u.startup.Load() == nil { // otherwise the configured default user applies until the group has it
 				u.put(acl.NewDefault())
 			}
 		case c.Line == "":
@@ -179,7 +176,7 @@ func (u *Users) Follow(changed []keyspace.User, all bool) {
 		default:
 			user, err := acl.ParseUser(c.Line)
 			if err != nil {
-				u.Log.Warn("A user's line is of a newer version, and the user may do nothing on this node", "user", c.Name, "err", err)
+				u.Log.Warn("A user's rules are from a newer version; the user has no permissions on this node", "user", c.Name, "err", err)
 				user = &acl.User{Name: c.Name}
 			}
 			if u.put(user); u.Find(c.Name).Rights() != nil {
@@ -187,21 +184,21 @@ func (u *Users) Follow(changed []keyspace.User, all bool) {
 			}
 		}
 	}
-	if len(concerned) > 0 || u.Open() != wasOpen {
+	if len(concerned) > 0 || u.NeedsNoPassword() != wasOpen {
 		u.Changed(concerned)
 	}
 }
 
-// andGone adds the users that are not in the list any more.
-func (u *Users) andGone(list []keyspace.User) []keyspace.User {
-	there := map[string]bool{}
+// withRemovals appends a removal for each account that is not in the list.
+func (u *Users) withRemovals(list []keyspace.User) []keyspace.User {
+	found := map[string]bool{}
 	for _, c := range list {
-		there[c.Name] = true
+		found[c.Name] = true
 	}
 	u.mu.RLock()
 	defer u.mu.RUnlock()
-	for _, name := range slices.Sorted(maps.Keys(u.list)) {
-		if !there[name] {
+	for _, name := range slices.Sorted(maps.Keys(u.byName)) {
+		if !found[name] {
 			list = append(list, keyspace.User{Name: name})
 		}
 	}

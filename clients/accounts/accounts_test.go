@@ -10,8 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// TestFollow gives a node the lines of the group's users, one request after the other. Sessions are reviewed where they may have to end.
-func TestFollow(t *testing.T) {
+// TestUpdate gives a node the lines of the group's users, one request after the other. Sessions are reviewed whenever they may have to be closed.
+func TestUpdate(t *testing.T) {
 	reviews := [][]string{}
 	u := New(Options{Conf: conf.Default(), Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil), Changed: func(names []string) { reviews = append(reviews, names) }})
 	app := u.Find("app")
@@ -29,7 +29,7 @@ func TestFollow(t *testing.T) {
 		{MembersUser, "key", []string{"default", "other"}, nil},
 	} {
 		reviews = nil
-		u.Follow([]keyspace.User{{Name: step.name, Line: step.line}}, false)
+		u.Update([]keyspace.User{{Name: step.name, Line: step.line}}, false)
 		var users []string
 		for _, user := range u.All() {
 			users = append(users, user.Name)
@@ -46,10 +46,10 @@ func TestFollow(t *testing.T) {
 	if app.User() != nil || app.Rights() == nil {
 		t.Error("a user that is gone may do something")
 	}
-	if u.Own(MembersUser, []byte("key")) == nil || u.Own(MembersUser, []byte("other")) != nil || u.Own(MembersUser, nil) != nil || u.Own("app", []byte("key")) != nil {
+	if u.InternalLogin(MembersUser, []byte("key")) == nil || u.InternalLogin(MembersUser, []byte("other")) != nil || u.InternalLogin(MembersUser, nil) != nil || u.InternalLogin("app", []byte("key")) != nil {
 		t.Error("the key of members does not decide who logs in as a member")
 	}
-	u.Follow([]keyspace.User{{Name: "b", Line: "b on"}}, true)
+	u.Update([]keyspace.User{{Name: "b", Line: "b on"}}, true)
 	if u.Find("other") != nil || u.Find("b") == nil {
 		t.Error("a state that was opened leaves users that it does not have")
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// changeTries is how often a change is tried again when another one came first. Each failed try means that some other change was made.
-const changeTries = 100
+// changeAttemptsMax is how often a change is attempted when other changes conflict with it. Each failed attempt means that some other change succeeded.
+const changeAttemptsMax = 100
 
 var (
 	errBusy      = errors.New("the users change all the time; try again")
@@ -20,7 +20,7 @@ var (
 	errNoState   = errors.New("the state of this node is not open")
 )
 
-// State is the group's users as this node has applied them. A change starts from it, and may use it while it is made.
+// State is the group's users as this node has applied them. A change starts from it, and may use it only while the change is being built.
 type State struct {
 	Rules acl.Rules
 	space *keyspace.Space
@@ -51,8 +51,8 @@ func (s State) Replace(list []*acl.User) (changes []keyspace.User) {
 			changes = append(changes, Line(u))
 		}
 	}
-	there, _ := s.space.Users()
-	for _, u := range there {
+	found, _ := s.space.Users()
+	for _, u := range found {
 		if !next[u.Name] && !strings.HasPrefix(u.Name, " ") {
 			changes = append(changes, keyspace.User{Name: u.Name})
 		}
@@ -60,14 +60,14 @@ func (s State) Replace(list []*acl.User) (changes []keyspace.User) {
 	return changes
 }
 
-// Change puts a change of users into the log. It returns when the change counts on this node, for all of its sessions. make may be called several times.
-func (u *Users) Change(make func(now State) ([]keyspace.User, error)) error {
-	for range changeTries {
+// Change puts a change of users into the log. It returns when the change is in effect on this node, for all of its sessions. build may be called several times.
+func (u *Users) Change(build func(now State) ([]keyspace.User, error)) error {
+	for range changeAttemptsMax {
 		var changes []keyspace.User
 		var serial uint64
 		err := errNoState
 		u.Read(func(space *keyspace.Space) {
-			changes, err = make(State{u.Rules(), space})
+			changes, err = build(State{u.Rules(), space})
 			if err == nil && !space.UsersHaveDatabases() && slices.ContainsFunc(changes, limitsDatabases) {
 				err = errDatabases
 			}
@@ -85,7 +85,7 @@ func (u *Users) Change(make func(now State) ([]keyspace.User, error)) error {
 			return err
 		}
 		if reply != ":0" {
-			u.Ended()
+			u.AwaitClosed()
 			return nil
 		}
 	}
@@ -97,7 +97,7 @@ func limitsDatabases(line keyspace.User) bool {
 	return err == nil && u.LimitsDatabases()
 }
 
-// Rules returns what rules mean on this node.
+// Rules returns this node's interpreter for ACL rules.
 func (u *Users) Rules() acl.Rules {
 	return acl.Rules{Commands: u.Commands, Channels: u.Conf.String("acl-pubsub-default") == "allchannels"}
 }

@@ -24,7 +24,7 @@ const (
 	Anytime  = command.Loading | command.Stale
 )
 
-// Spec returns the Spec of a session command. Its complexity is O(1) unless Costing changes it.
+// Spec returns the Spec of a session command. Its complexity is O(1) unless WithComplexity changes it.
 func Spec(name, syntax, summary, since, group string, arity command.Arity, flags command.Flags, c acl.Category) command.Spec {
 	return command.Spec{Name: name, Syntax: syntax, Summary: summary, Since: since, Group: group, Complexity: "O(1)", Arity: arity, Flags: flags, ACL: c}
 }
@@ -38,15 +38,15 @@ func Node[S any](name, syntax, summary, since string, arity command.Arity, flags
 	return cmd
 }
 
-// Grouped moves a declaration to another group of the documentation.
-func Grouped[S any](group string, c Command[S]) Command[S] {
+// WithGroup moves a declaration to another group of the documentation.
+func WithGroup[S any](group string, c Command[S]) Command[S] {
 	c.Group = group
 	return c
 }
 
-// Added marks a command or subcommand that came with a semantics version: see command.Spec.Added.
+// Added marks a command or subcommand that came with a semantics version: see command.Spec.ScriptSemanticsMin.
 func Added[S any](version keyspace.Semantics, c Command[S]) Command[S] {
-	c.Added = version
+	c.ScriptSemanticsMin = version
 	return c
 }
 
@@ -56,14 +56,14 @@ func Help[S any](since, container string, c acl.Category, lines ...string) Comma
 		func(S, [][]byte) resp.Value { return HelpText(container, lines...) })
 }
 
-// Hinted adds a tip to a declaration. COMMAND shows it to clients.
-func Hinted[S any](tip string, c Command[S]) Command[S] {
+// WithTip adds a tip to a declaration. COMMAND shows it to clients.
+func WithTip[S any](tip string, c Command[S]) Command[S] {
 	c.Tips = append(c.Tips, tip)
 	return c
 }
 
-// Costing sets the complexity in a declaration.
-func Costing[S any](complexity string, c Command[S]) Command[S] {
+// WithComplexity sets the complexity in a declaration.
+func WithComplexity[S any](complexity string, c Command[S]) Command[S] {
 	c.Complexity = complexity
 	return c
 }

@@ -9,16 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Of linux/io_uring.h.
+// From linux/io_uring.h.
 const (
-	opSend       = 26      // IORING_OP_SEND
-	opRecv       = 27      // IORING_OP_RECV
-	getEvents    = 1       // IORING_ENTER_GETEVENTS
-	singleMmap   = 1 << 0  // IORING_FEAT_SINGLE_MMAP
-	noDrop       = 1 << 1  // IORING_FEAT_NODROP
-	linkedFile   = 1 << 12 // IORING_FEAT_LINKED_FILE: Linux 6.0, since which operations that would block end at once
-	featuresHere = singleMmap | noDrop | linkedFile
-	offEntries   = 0x10000000 // IORING_OFF_SQES
+	opSend           = 26      // IORING_OP_SEND
+	opRecv           = 27      // IORING_OP_RECV
+	getEvents        = 1       // IORING_ENTER_GETEVENTS
+	singleMmap       = 1 << 0  // IORING_FEAT_SINGLE_MMAP
+	noDrop           = 1 << 1  // IORING_FEAT_NODROP
+	linkedFile       = 1 << 12 // IORING_FEAT_LINKED_FILE: Linux 6.0, since which operations that would block fail at once
+	requiredFeatures = singleMmap | noDrop | linkedFile
+	offEntries       = 0x10000000 // IORING_OFF_SQES
 )
 
 // entry is struct io_uring_sqe.
@@ -57,63 +57,63 @@ type params struct {
 	}
 }
 
-// Ring is for one goroutine at a time, on any thread.
+// Ring may be used by one goroutine at a time, on any thread.
 type Ring struct {
 	fd             int
-	shared, memory []byte // the rings' ends and completions, and the entries, all shared with the kernel
+	shared, memory []byte // the ring indexes and completions, and the entries, all shared with the kernel
 
 	submitTail, completeHead, completeTail *uint32
 	entries                                []entry
 	completions                            []completion
 
-	tail    uint32 // of what is queued
+	tail    uint32 // tail of the queued operations
 	queued  int
 	buffers []*byte // buffers of queued operations, so that Go knows that they are in use
 	results []int32
 }
 
-// New returns a ring with room for a number of operations, a power of two.
-func New(room int) (*Ring, error) {
+// New returns a ring for capacity operations, which must be a power of two.
+func New(capacity int) (*Ring, error) {
 	var p params
-	fd, _, errno := syscall.Syscall(unix.SYS_IO_URING_SETUP, uintptr(room), uintptr(unsafe.Pointer(&p)), 0)
+	fd, _, errno := syscall.Syscall(unix.SYS_IO_URING_SETUP, uintptr(capacity), uintptr(unsafe.Pointer(&p)), 0)
 	if errno != 0 {
-		return nil, fmt.Errorf("%w: io_uring_setup: %w", ErrNone, errno)
+		return nil, fmt.Errorf("%w: io_uring_setup: %w", ErrUnsupported, errno)
 	}
-	r := &Ring{fd: int(fd), buffers: make([]*byte, room), results: make([]int32, room)}
-	if p.features&featuresHere != featuresHere || int(p.submitEntries) != room {
+	r := &Ring{fd: int(fd), buffers: make([]*byte, capacity), results: make([]int32, capacity)}
+	if p.features&requiredFeatures != requiredFeatures || int(p.submitEntries) != capacity {
 		r.Close()
-		return nil, fmt.Errorf("%w: the kernel's has features %#x, %#x are wanted", ErrNone, p.features, featuresHere)
+		return nil, fmt.Errorf("%w: the kernel's has features %#x, %#x are wanted", ErrUnsupported, p.features, requiredFeatures)
 	}
-	if err := r.share(&p); err != nil {
+	if err := r.mapMemory(&p); err != nil {
 		r.Close()
 		return nil, err
 	}
 	return r, nil
 }
 
-// share maps the memory that the kernel and the ring share.
-func (r *Ring) share(p *params) (err error) {
+// mapMemory maps the memory that the kernel and the ring share.
+func (r *Ring) mapMemory(p *params) (err error) {
 	size := max(p.submit.array+4*p.submitEntries, p.complete.first+p.completeEntries*uint32(unsafe.Sizeof(completion{})))
 	if r.shared, err = unix.Mmap(r.fd, 0, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE); err != nil {
-		return fmt.Errorf("%w: mmap: %w", ErrNone, err)
+		return fmt.Errorf("%w: mmap: %w", ErrUnsupported, err)
 	}
 	size = p.submitEntries * uint32(unsafe.Sizeof(entry{}))
 	if r.memory, err = unix.Mmap(r.fd, offEntries, int(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE); err != nil {
-		return fmt.Errorf("%w: mmap: %w", ErrNone, err)
+		return fmt.Errorf("%w: mmap: %w", ErrUnsupported, err)
 	}
 	word := func(offset uint32) *uint32 { return (*uint32)(unsafe.Pointer(&r.shared[offset])) }
 	r.submitTail, r.completeHead, r.completeTail = word(p.submit.tail), word(p.complete.head), word(p.complete.tail)
 	r.entries = unsafe.Slice((*entry)(unsafe.Pointer(&r.memory[0])), p.submitEntries)
 	r.completions = unsafe.Slice((*completion)(unsafe.Pointer(&r.shared[p.complete.first])), p.completeEntries)
 	order := unsafe.Slice(word(p.submit.array), p.submitEntries)
-	for i := range order { // entries are always used in the order in which they lie
+	for i := range order { // entries are always used in array order
 		order[i] = uint32(i)
 	}
 	return nil
 }
 
-// Room returns how many operations may be queued.
-func (r *Ring) Room() int { return len(r.entries) }
+// Capacity returns how many operations may be queued.
+func (r *Ring) Capacity() int { return len(r.entries) }
 
 // Send queues a send(2) of b, which must not be empty and must not change until Do returns.
 func (r *Ring) Send(fd int, b []byte) { r.queue(opSend, fd, b, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) }
@@ -133,16 +133,15 @@ func (r *Ring) queue(op uint8, fd int, b []byte, message uint32) {
 	r.queued++
 }
 
-// Do carries out the queued operations in order. For each it returns the number of bytes sent or received, or a negative error number. The slice is
-// the ring's, until the next Do.
+// Do performs the queued operations in order. For each it returns the number of bytes sent or received, or a negative error number. The slice is valid until the next Do.
 func (r *Ring) Do() []int32 {
 	results := r.results[:r.queued]
 	atomic.StoreUint32(r.submitTail, r.tail)
 	for submit, open := r.queued, r.queued; open > 0; {
-		// Go's scheduler is not told, since each operation is as short as a system call of its own, and none waits.
+		// Go's scheduler is not notified, because each operation is as short as a plain system call, and none blocks.
 		n, _, errno := syscall.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(submit), uintptr(open), getEvents, 0, 0)
 		if errno != 0 && errno != unix.EINTR && errno != unix.EAGAIN && errno != unix.EBUSY {
-			panic(fmt.Sprintf("uring: io_uring_enter: %v", errno)) // only with a descriptor that is no ring
+			panic(fmt.Sprintf("uring: io_uring_enter: %v", errno)) // only with a descriptor that is not a ring
 		}
 		if errno == 0 {
 			submit -= int(n)

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func open(t testing.TB, room int) *Ring {
+func open(t testing.TB, capacity int) *Ring {
 	t.Helper()
-	r, err := New(room)
-	if errors.Is(err, ErrNone) {
+	r, err := New(capacity)
+	if errors.Is(err, ErrUnsupported) {
 		t.Skipf("the kernel, or what confines this process, has no io_uring: %v", err)
 	}
 	if err != nil {
@@ -32,16 +32,16 @@ func pair(t testing.TB) (a, b int) {
 	return ends[0], ends[1]
 }
 
-// TestThereAndBack carries out every number of operations up to the ring's room, more often than the ring has entries.
+// TestThereAndBack runs every number of operations up to the ring's capacity, more often than the ring has entries.
 func TestThereAndBack(t *testing.T) {
-	const room = 8
-	r := open(t, room)
-	var from, to [room]int
+	const capacity = 8
+	r := open(t, capacity)
+	var from, to [capacity]int
 	for i := range from {
 		from[i], to[i] = pair(t)
 	}
-	for round := range 10 * room {
-		n := 1 + round%room
+	for round := range 10 * capacity {
+		n := 1 + round%capacity
 		for i := range n {
 			r.Send(from[i], bytes.Repeat([]byte{byte(round + i)}, 1+round+i))
 		}
@@ -99,7 +99,7 @@ func TestWhatWouldBlock(t *testing.T) {
 	}
 }
 
-// TestPartly: a send takes as much as there is room for, as send(2) does.
+// TestPartly: a send takes as much as fits, as send(2) does.
 func TestPartly(t *testing.T) {
 	r := open(t, 2)
 	a, b := pair(t)

@@ -2,8 +2,8 @@
 
 package uring
 
-// Ring is for Linux.
+// Ring exists only on Linux.
 type Ring struct{}
 
-// New returns ErrNone.
-func New(int) (*Ring, error) { return nil, ErrNone }
+// New returns ErrUnsupported.
+func New(int) (*Ring, error) { return nil, ErrUnsupported }

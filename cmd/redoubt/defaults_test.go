@@ -18,7 +18,7 @@ func TestDefaults(t *testing.T) {
 		image + "-":                    "/file *",
 		image + "- --dir /option":      "/option *",
 	} {
-		defaults, args := cutDefaults(strings.Fields(line))
+		defaults, args := splitDefaults(strings.Fields(line))
 		set, _, err := conf.LoadOver(defaults, args, strings.NewReader("dir /file"))
 		if err != nil {
 			t.Fatalf("%s: %v", line, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 )
 
-// typosMax is how many letters of a directive may be wrong, missing or superfluous for it to be suggested.
+// typosMax is the largest edit distance at which a directive is suggested for a misspelled one.
 const typosMax = 2
 
 // withHint adds advice to the error of a command line that names a directive, a file or a tool that does not exist.
@@ -42,21 +42,21 @@ func hintFor(args []string) string {
 			continue
 		}
 		name, _, _ = strings.Cut(strings.ToLower(name), " ")
-		best, least := "", typosMax+1
+		best, bestDistance := "", typosMax+1
 		for _, k := range known {
-			if d := distance(name, k); d < least {
-				best, least = k, d
+			if d := editDistance(name, k); d < bestDistance {
+				best, bestDistance = k, d
 			}
 		}
-		if best != "" && least > 0 {
+		if best != "" && bestDistance > 0 {
 			return fmt.Sprintf("There is no --%s; did you mean --%s?", name, best)
 		}
 	}
 	return ""
 }
 
-// distance returns how many letters of a have to be changed, added or removed to get b.
-func distance(a, b string) int {
+// editDistance returns how many letters of a must be changed, added or removed to get b.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

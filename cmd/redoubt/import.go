@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	importDialMax = 10 * time.Second
-	importReport  = 5 * time.Second // between two reports of progress
+	dialTimeout          = 10 * time.Second
+	importReportInterval = 5 * time.Second // between two progress reports
 )
 
 func runImport(args []string) error {
@@ -36,7 +36,7 @@ func runImport(args []string) error {
 		renames.Add(usual, renamed)
 		return nil
 	})
-	if err := parse(flags, args); err != nil {
+	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
 	remote, err := to()
@@ -47,9 +47,9 @@ func runImport(args []string) error {
 		return errors.New("give --from, and either --to or --dir; see redoubt import --help")
 	}
 	if *dir != "" {
-		err = importInto(*dir, *file, renames)
+		err = importIntoDir(*dir, *file, renames)
 	} else {
-		err = importTo(remote, *file, renames)
+		err = importToNode(remote, *file, renames)
 	}
 	if err != nil {
 		return fmt.Errorf("import: %w", err)
@@ -57,8 +57,8 @@ func runImport(args []string) error {
 	return nil
 }
 
-// importTo sends the data to a running node as a client does.
-func importTo(remote backup.Remote, file string, renames redisdir.Renames) error {
+// importToNode sends the data to a running node as a client does.
+func importToNode(remote backup.Remote, file string, renames redisdir.Renames) error {
 	source, err := redisdir.At(file)
 	if err != nil {
 		return err
@@ -69,10 +69,10 @@ func importTo(remote backup.Remote, file string, renames redisdir.Renames) error
 		return err
 	}
 	defer pipe.Close()
-	db, said, began := 0, time.Now(), time.Now()
+	db, lastReport, began := 0, time.Now(), time.Now()
 	report, err := source.Read(time.Now().UnixMilli(), func(r redisdir.Report) {
-		if time.Since(said) >= importReport {
-			said = time.Now()
+		if time.Since(lastReport) >= importReportInterval {
+			lastReport = time.Now()
 			fmt.Fprintf(os.Stderr, "%d MB read, %d keys, %d commands\n", r.Bytes>>20, r.Keys, r.Commands)
 		}
 	}, func(c redisdir.Command) error {
@@ -88,32 +88,31 @@ func importTo(remote backup.Remote, file string, renames redisdir.Renames) error
 		return err
 	}
 	fmt.Printf("Imported %d keys, %d commands and %d functions in %s; %d keys had expired\n",
-		report.Keys-report.Expired-report.Passed, report.Commands, report.Functions, time.Since(began).Round(time.Millisecond), report.Expired)
-	if report.Passed > 0 {
-		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.Passed, report.Modules)
+		report.Keys-report.Expired-report.SkippedModuleKeys, report.Commands, report.Functions, time.Since(began).Round(time.Millisecond), report.Expired)
+	if report.SkippedModuleKeys > 0 {
+		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
 	}
-	if report.CutOff != "" {
-		fmt.Printf("The file ends in the middle of a command: %s\n", report.CutOff)
+	if report.TruncatedAt != "" {
+		fmt.Printf("The file ends in the middle of a command: %s\n", report.TruncatedAt)
 	}
 	return nil
 }
 
-// importInto has a node begin with the file, as a first start does that finds it in its directory. If it is interrupted, the next start there begins
-// with an empty directory.
-func importInto(dir, file string, renames redisdir.Renames) error {
-	if datadir.Holds(dir) {
+// importIntoDir starts a temporary node that imports the file, as a node does that finds such a file at its first startup. If the import is interrupted, the next startup in dir begins with no data.
+func importIntoDir(dir, file string, renames redisdir.Renames) error {
+	if datadir.HasData(dir) {
 		return fmt.Errorf("%s holds data already; start its server and use --to", dir)
 	}
-	door, err := os.MkdirTemp("", "redoubt-import-")
+	socketDir, err := os.MkdirTemp("", "redoubt-import-")
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(door)
+	defer os.RemoveAll(socketDir)
 	port, err := freePort()
 	if err != nil {
 		return err
 	}
-	args := []string{"--dir", dir, "--port", "0", "--raft-port", port, "--unixsocket", filepath.Join(door, "socket"), "--unixsocketperm", "600", "--ballast-size", "0"}
+	args := []string{"--dir", dir, "--port", "0", "--raft-port", port, "--unixsocket", filepath.Join(socketDir, "socket"), "--unixsocketperm", "600", "--ballast-size", "0"}
 	for renamed, usual := range renames {
 		args = append(args, "--rename-command", usual, renamed)
 	}
@@ -128,7 +127,7 @@ func importInto(dir, file string, renames redisdir.Renames) error {
 	return srv.Close()
 }
 
-// freePort returns a port on the loopback interface on which nobody listens. A node needs one for other members, even if there are none.
+// freePort returns an unused port on the loopback interface. A node needs a Raft port even if it has no other members.
 func freePort() (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

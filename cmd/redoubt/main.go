@@ -1,5 +1,4 @@
-// Command redoubt is the server: redoubt [redis.conf] [--directive value ...],
-// and the tools beside it: redoubt backup, restore and recover.
+// Command redoubt is the server, redoubt [redis.conf] [--directive value ...], and its tools: status, backup, check, restore, recover and import.
 package main
 
 import (
@@ -30,20 +29,20 @@ import (
 
 func main() {
 	args := hideSecrets(os.Args[1:])
-	public := os.FileMode(0o777 &^ unix.Umask(0o077)) // the umask for files that are not data
-	if err := run(args, public); err != nil {
-		last := logfile.NewQueue(os.Stderr, droppedLines)
+	publicPerm := os.FileMode(0o777 &^ unix.Umask(0o077)) // the permissions that the original umask allows, for files other than data
+	if err := run(args, publicPerm); err != nil {
+		last := logfile.NewQueue(os.Stderr, droppedLinesNotice)
 		fmt.Fprintln(last, err)
-		last.Drain(lastWordsMax)
+		last.Drain(logDrainMax)
 		os.Exit(1)
 	}
 }
 
-// lastWordsMax is how long the end of the process waits for a log that nobody reads.
-const lastWordsMax = time.Second
+// logDrainMax is how long the process waits at exit for a log that is not being read.
+const logDrainMax = time.Second
 
-func run(args []string, public os.FileMode) error {
-	defaults, args := cutDefaults(args)
+func run(args []string, publicPerm os.FileMode) error {
+	defaults, args := splitDefaults(args)
 	if len(args) == 1 {
 		switch args[0] {
 		case "-v", "--version":
@@ -61,52 +60,52 @@ func run(args []string, public os.FileMode) error {
 	if err != nil {
 		return withHint(err, args)
 	}
-	signal.Ignore(syscall.SIGPIPE) // otherwise writing to the log would end the server when its reader is gone
-	logger, lines, err := openLog(set, public)
+	signal.Ignore(syscall.SIGPIPE) // otherwise a write to the log would kill the server once the log's reader has exited
+	logger, logQueue, err := openLog(set, publicPerm)
 	if err != nil {
 		return err
 	}
-	defer lines.Drain(lastWordsMax)
+	defer logQueue.Drain(logDrainMax)
 	logger.Info("Redoubt is starting", "version", version, "pid", os.Getpid())
 	logNotices(logger, notices)
-	files, err := shareFiles(set, logger)
+	files, err := budgetDescriptors(set, logger)
 	if err != nil {
 		return err
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	malloc.GiveBack()
+	malloc.SetMmapThreshold()
 	if path := set.String("pidfile"); path != "" {
-		if file, err := pidfile.Write(path, os.Getpid(), 0o644&public); err != nil {
+		if file, err := pidfile.Write(path, os.Getpid(), 0o644&publicPerm); err != nil {
 			logger.Warn("the pidfile was not written", "err", err)
 		} else {
 			defer file.Remove()
 		}
 	}
-	err = serve(set, logger, lines, files, public)
+	err = serve(set, logger, logQueue, files, publicPerm)
 	if err != nil && set.String("logfile") != "" {
 		logger.Error(err.Error()) // the log is where operators look; main prints the error if there is no log
 	}
 	return err
 }
 
-// recognition is the delay before the end. It is more than twice the interval at which other members check whether a missing one is back.
-const recognition = 250 * time.Millisecond
+// recognitionDelay is the value of server.Options.Recognition. It is more than twice the interval at which other members check whether a missing one is back.
+const recognitionDelay = 250 * time.Millisecond
 
 // gcPercent is how much the heap may grow between collections. Almost all data is outside Go's heap, so the heap is small and mostly garbage.
 const gcPercent = 100
 
-func serve(set *conf.Set, logger *slog.Logger, lines *logfile.Queue, files descriptors.Budget, public os.FileMode) error {
+func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files descriptors.Budget, publicPerm os.FileMode) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	shutdown := make(chan string, 1)
-	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognition, Wall: wallClock(os.Getenv(testClock)),
-		OwnFiles: int(files.Own), ClientRoom: files.Room, SocketPerm: public}
+	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay, Wall: wallClock(os.Getenv(testClockVariable)),
+		OwnFiles: int(files.Reserved), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}
 	o.Fatal = func(reason string) {
 		var last bytes.Buffer
 		slog.New(slog.NewTextHandler(&last, nil)).Error("Redoubt cannot go on: " + reason)
-		lines.End(last.Bytes(), lastWordsMax)
+		logQueue.CloseWith(last.Bytes(), logDrainMax)
 		os.Exit(1)
 	}
 	o.Shutdown = func(by string) {
@@ -115,8 +114,8 @@ func serve(set *conf.Set, logger *slog.Logger, lines *logfile.Queue, files descr
 		default: // SHUTDOWN has been requested already
 		}
 	}
-	if err := procs.LongTurns(); err != nil {
-		logger.Debug("the kernel did not grant longer slices of processor time", "err", err)
+	if err := procs.UseLongTimeSlices(); err != nil {
+		logger.Debug("the kernel did not grant longer CPU time slices", "err", err)
 	}
 	tuner := newTuner(set)
 	o.Heavy, o.Long = tuner.Heavy, tuner.Long
@@ -130,7 +129,7 @@ func serve(set *conf.Set, logger *slog.Logger, lines *logfile.Queue, files descr
 	tuner.Start(func() procs.Counts { return procs.Counts(srv.Traffic()) })
 	defer tuner.Stop()
 	memory.BoundHeap()
-	debug.FreeOSMemory() // frees the garbage of the start now, since the collector would wait until the heap has doubled
+	debug.FreeOSMemory() // frees the garbage of startup now; the collector would wait until the heap has doubled
 	logger.Info("Ready to accept connections", "addresses", strings.Join(srv.Addresses(), " "))
 	manager.Ready()
 	select {
@@ -141,13 +140,13 @@ func serve(set *conf.Set, logger *slog.Logger, lines *logfile.Queue, files descr
 	}
 	manager.Stopping()
 	go func() {
-		<-signals // a second signal ends the program at once
+		<-signals // a second signal exits immediately
 		os.Exit(1)
 	}()
 	return srv.Close()
 }
 
-// newTuner returns nil if the user has set the number of processors, or more than one event loop.
+// newTuner returns nil if the user has set GOMAXPROCS, or more than one event loop.
 func newTuner(set *conf.Set) *procs.Tuner {
 	if os.Getenv("GOMAXPROCS") != "" || set.Int("io-threads") > 1 {
 		return nil
@@ -155,8 +154,7 @@ func newTuner(set *conf.Set) *procs.Tuner {
 	return procs.New()
 }
 
-// open starts the server. It returns early if it is asked to end while it waits for a quorum of its cluster. Then nothing was acknowledged, so
-// no orderly end is necessary.
+// open starts the server. It returns nil, nil if a shutdown is requested during startup, for example while the node waits for a quorum. No write has been acknowledged at that point, so no clean shutdown is needed.
 func open(o server.Options, signals <-chan os.Signal, shutdown <-chan string) (*server.Server, error) {
 	type opened struct {
 		srv *server.Server
@@ -171,29 +169,28 @@ func open(o server.Options, signals <-chan os.Signal, shutdown <-chan string) (*
 	case d := <-done:
 		return d.srv, d.err
 	case sig := <-signals:
-		o.Log.Info("Received " + strings.ToUpper(sig.String()) + " before the start was done, ending")
+		o.Log.Info("Received " + strings.ToUpper(sig.String()) + " during startup, exiting")
 	case <-shutdown:
-		o.Log.Info("User requested shutdown before the start was done, ending")
+		o.Log.Info("User requested shutdown during startup, exiting")
 	}
 	return nil, nil
 }
 
-// openLog returns a logger that writes to logfile, or to standard output, as Redis does. Its lines go through a queue, which must be drained before the
-// process ends.
-func openLog(set *conf.Set, public os.FileMode) (logger *slog.Logger, lines *logfile.Queue, err error) {
+// openLog returns a logger that writes to logfile, or to standard output, as Redis does. Its lines go through a queue, which must be drained before the process exits.
+func openLog(set *conf.Set, publicPerm os.FileMode) (logger *slog.Logger, logQueue *logfile.Queue, err error) {
 	var out io.Writer = os.Stdout
 	reopen := func() {}
 	if path := set.String("logfile"); path != "" {
-		f, err := logfile.Open(path, 0o644&public)
+		f, err := logfile.Open(path, 0o644&publicPerm)
 		if err != nil {
 			return nil, nil, fmt.Errorf("Can't open the log file: %w", err)
 		}
 		out, reopen = f, f.Reopen
 	}
 	reopenOn(reopen, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
-	lines = logfile.NewQueue(out, droppedLines)
-	log.SetOutput(logfile.NewQueue(os.Stderr, droppedLines)) // where libraries log
-	return slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: logLevel{set}})), lines, nil
+	logQueue = logfile.NewQueue(out, droppedLinesNotice)
+	log.SetOutput(logfile.NewQueue(os.Stderr, droppedLinesNotice)) // where libraries log
+	return slog.New(slog.NewTextHandler(logQueue, &slog.HandlerOptions{Level: logLevel{set}})), logQueue, nil
 }
 
 // logLevel is the directive loglevel, which CONFIG SET may change.
@@ -209,20 +206,19 @@ func (l logLevel) Level() slog.Level {
 	return slog.LevelInfo
 }
 
-// droppedLines returns the line that replaces dropped ones.
-func droppedLines(lines int) []byte {
+// droppedLinesNotice returns the line that is logged instead of the dropped ones.
+func droppedLinesNotice(count int) []byte {
 	var b bytes.Buffer
-	slog.New(slog.NewTextHandler(&b, nil)).Warn("Lines of this log were dropped here, since it was read or written too slowly", "lines", lines)
+	slog.New(slog.NewTextHandler(&b, nil)).Warn("Lines of this log were dropped here, since it was read or written too slowly", "lines", count)
 	return b.Bytes()
 }
 
-// reopenOn calls reopen at the signals that rules of logrotate send. These signals never end the server, even if it has no log file. A
-// terminal that is closed sends one too.
+// reopenOn calls reopen on the signals that logrotate rules send. These signals never terminate the server, even if it has no log file. Closing a terminal also sends one of them.
 func reopenOn(reopen func(), signals ...os.Signal) {
-	asked := make(chan os.Signal, 1)
-	signal.Notify(asked, signals...)
+	received := make(chan os.Signal, 1)
+	signal.Notify(received, signals...)
 	go func() {
-		for range asked {
+		for range received {
 			reopen()
 		}
 	}()
@@ -234,15 +230,15 @@ func logNotices(logger *slog.Logger, notices []conf.Notice) {
 	}
 }
 
-// shareFiles reserves file descriptors for the log, the store and the other members, and reduces maxclients to what is left.
-func shareFiles(set *conf.Set, logger *slog.Logger) (descriptors.Budget, error) {
-	asked := set.Int("maxclients")
-	files, err := descriptors.Share(asked)
-	if err != nil || files.Clients == asked {
+// budgetDescriptors reserves file descriptors for the Raft log, the store and the other members, and reduces maxclients to what is left.
+func budgetDescriptors(set *conf.Set, logger *slog.Logger) (descriptors.Budget, error) {
+	requested := set.Int("maxclients")
+	files, err := descriptors.Allocate(requested)
+	if err != nil || files.Clients == requested {
 		return files, err
 	}
 	logger.Warn("maxclients is reduced, as the limit of open files is too low for it: raise that (ulimit -n, LimitNOFILE= of systemd)",
-		"maxclients", files.Clients, "asked", asked, "open files", files.Clients+files.Own, "own", files.Own)
+		"maxclients", files.Clients, "asked", requested, "open files", files.Clients+files.Reserved, "own", files.Reserved)
 	return files, set.Change([][2]string{{"maxclients", strconv.FormatInt(files.Clients, 10)}})
 }
 

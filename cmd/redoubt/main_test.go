@@ -17,14 +17,14 @@ func TestLogLevelFollowsConfigSet(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		name  string
-		least slog.Level
+		name     string
+		minLevel slog.Level
 	}{{"warning", slog.LevelWarn}, {"debug", slog.LevelDebug}, {"notice", slog.LevelInfo}, {"verbose", slog.LevelDebug}} {
 		if err := set.Change([][2]string{{"loglevel", c.name}}); err != nil {
 			t.Fatal(err)
 		}
-		if !logger.Enabled(t.Context(), c.least) || logger.Enabled(t.Context(), c.least-1) {
-			t.Errorf("after CONFIG SET loglevel %s the log does not begin at %v", c.name, c.least)
+		if !logger.Enabled(t.Context(), c.minLevel) || logger.Enabled(t.Context(), c.minLevel-1) {
+			t.Errorf("after CONFIG SET loglevel %s the log does not begin at %v", c.name, c.minLevel)
 		}
 	}
 }

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-const progressEvery = 2 * time.Second
+const progressInterval = 2 * time.Second
 
-// progress says how far a tool is.
+// progress is the latest progress report of a tool.
 type progress struct {
 	mu   sync.Mutex
 	text string
 }
 
-func (p *progress) tell(step string, done, total int64) {
+func (p *progress) update(step string, done, total int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -28,10 +28,10 @@ func (p *progress) tell(step string, done, total int64) {
 	}
 }
 
-// report writes the progress every two seconds. A tool that takes less writes nothing. It runs until the process ends.
+// report writes the progress every two seconds until the process exits. A tool that finishes sooner prints nothing.
 func (p *progress) report(out io.Writer) {
 	began := time.Now()
-	for range time.Tick(progressEvery) {
+	for range time.Tick(progressInterval) {
 		p.mu.Lock()
 		text := p.text
 		p.mu.Unlock()

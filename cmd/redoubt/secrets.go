@@ -6,22 +6,21 @@ import (
 	"unsafe"
 )
 
-// secretOptions are options whose values other users of the machine must not read in its list of processes.
+// secretOptions are the options whose values must not appear in the process list.
 var secretOptions = []string{"requirepass", "masterauth", "tls-key-file-pass", "tls-client-key-file-pass", "user", "pass"}
 
-// hideSecrets returns a copy of the command line, and overwrites passwords in the original, which the system shows: ps then prints stars.
-// Passwords in a configuration file or on standard input never appear there.
+// hideSecrets returns a copy of the command line and overwrites the passwords in the original, so that ps prints asterisks. Passwords in a configuration file or on standard input never appear there.
 func hideSecrets(args []string) []string {
-	own := make([]string, len(args))
-	secret, due := false, false // whether the next arguments are values of a secret option; whether that still needs its first one
+	copied := make([]string, len(args))
+	secret, needsValue := false, false // the next arguments are values of a secret option; that option still needs its first value
 	for i, arg := range args {
-		own[i] = strings.Clone(arg)
-		name, option := strings.CutPrefix(own[i], "-")
-		if !option || due { // an option takes the next argument, whatever it looks like
+		copied[i] = strings.Clone(arg)
+		name, option := strings.CutPrefix(copied[i], "-")
+		if !option || needsValue { // an option takes the next argument, whatever it looks like
 			if secret {
 				overwrite(arg)
 			}
-			due = false
+			needsValue = false
 			continue
 		}
 		name = strings.TrimPrefix(name, "-")
@@ -30,15 +29,15 @@ func hideSecrets(args []string) []string {
 			end = len(name)
 		}
 		secret = slices.Contains(secretOptions, strings.ToLower(name[:end]))
-		due = secret && end == len(name)
-		if secret && !due { // "--requirepass secret" in one argument
+		needsValue = secret && end == len(name)
+		if secret && !needsValue { // "--requirepass secret" in one argument
 			overwrite(arg[len(arg)-len(name)+end+1:])
 		}
 	}
-	return own
+	return copied
 }
 
-// overwrite changes the memory behind a string of os.Args. That memory belongs to the process, and the system reads the command line from it.
+// overwrite fills the memory of a string of os.Args with asterisks. That memory belongs to the process, and the kernel reads the command line from it.
 func overwrite(arg string) {
 	b := unsafe.Slice(unsafe.StringData(arg), len(arg))
 	for i := range b {

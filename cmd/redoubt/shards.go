@@ -19,21 +19,21 @@ import (
 	"github.com/redoubt-db/redoubt/shards/slot"
 )
 
-// This file has what the tools do in a cluster of several shards.
+// This file has the parts of the tools that deal with a cluster of several shards.
 
-const shardsAskMax = 30 * time.Second
+const shardListTimeout = 30 * time.Second
 
 // shardRow is an element of RAFT SHARD LIST.
 type shardRow map[string]string
 
-// askShards returns the shards of a node's cluster. There are none if its group is alone, or if the server does not tell.
-func askShards(of backup.Remote) (list []shardRow, err error) {
-	c, err := client.Dial(of, importDialMax)
+// listShards returns the shards of a node's cluster. It returns none if the group is not a shard, or if the server refuses the command.
+func listShards(remote backup.Remote) (list []shardRow, err error) {
+	c, err := client.Dial(remote, dialTimeout)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	r, err := c.Do(shardsAskMax, "RAFT", "SHARD", "LIST")
+	r, err := c.Do(shardListTimeout, "RAFT", "SHARD", "LIST")
 	if client.Refused(err) {
 		return nil, nil
 	}
@@ -43,9 +43,9 @@ func askShards(of backup.Remote) (list []shardRow, err error) {
 	return list, err
 }
 
-// restingShards is askShards for tools that need each slot to stay where it is.
-func restingShards(of backup.Remote) ([]shardRow, error) {
-	list, err := askShards(of)
+// listStableShards is listShards for tools that require that no slot is being moved.
+func listStableShards(remote backup.Remote) ([]shardRow, error) {
+	list, err := listShards(remote)
 	for _, s := range list {
 		if s["state"] != "ok" {
 			return nil, fmt.Errorf("shard %s is %s; try again when redoubt status shows all shards as ok", s["shard"], s["state"])
@@ -55,8 +55,8 @@ func restingShards(of backup.Remote) ([]shardRow, error) {
 }
 
 // writeShards adds the shards to the output of redoubt status. It returns errNotServing if some slots are not served.
-func writeShards(w io.Writer, of backup.Remote) (verdict error) {
-	list, err := askShards(of)
+func writeShards(w io.Writer, remote backup.Remote) (result error) {
+	list, err := listShards(remote)
 	if len(list) == 0 {
 		return err
 	}
@@ -65,7 +65,7 @@ func writeShards(w io.Writer, of backup.Remote) (verdict error) {
 	for _, s := range list {
 		fmt.Fprintln(table, strings.Join([]string{s["shard"], s["state"], s["leader"], s["keys"], s["bytes"], s["slots"]}, "\t"))
 		if s["leader"] == "" || s["state"] == "restored" || s["lost"] != "" {
-			verdict = errNotServing
+			result = errNotServing
 		}
 	}
 	for _, s := range list {
@@ -75,12 +75,12 @@ func writeShards(w io.Writer, of backup.Remote) (verdict error) {
 			}
 		}
 	}
-	return cmp.Or(table.Flush(), verdict)
+	return cmp.Or(table.Flush(), result)
 }
 
-// backupAll writes a file for each shard into a new folder. Each slot is in exactly one of them, or no folder is left.
+// backupAll writes a file for each shard into a new folder. Each slot is in exactly one file; if that cannot be ensured, the folder is removed.
 func backupAll(from backup.Remote, folder string) (err error) {
-	before, err := restingShards(from)
+	before, err := listStableShards(from)
 	if err != nil || len(before) == 0 {
 		return cmp.Or(err, errors.New("--all needs a cluster of shards, and a user that may run RAFT SHARD"))
 	}
@@ -95,20 +95,20 @@ func backupAll(from backup.Remote, folder string) (err error) {
 	for i, s := range before {
 		leader, file := from, filepath.Join(folder, fmt.Sprintf("shard-%d.backup", i+1))
 		leader.Address = s["leader"]
-		h, err := workshop().Take(leader, 0, file, nil)
+		h, err := newBackupTool().Take(leader, 0, file, nil)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(os.Stderr, "Backed up revision %d of shard %s, slots %s, to %s\n", h.Revision, s["shard"], s["slots"], file)
 	}
-	after, err := restingShards(from)
+	after, err := listStableShards(from)
 	if err == nil && !slices.EqualFunc(before, after, func(a, b shardRow) bool { return a["slots"] == b["slots"] && a["epochs"] == b["epochs"] }) {
 		err = errors.New("slots have moved meanwhile, so the files would not fit together; try again")
 	}
 	return cmp.Or(err, datadir.Sync(filepath.Dir(filepath.Clean(folder))))
 }
 
-// shardPipes are a client.Pipe to each shard, or to the one node of a group that is alone.
+// shardPipes has a client.Pipe to each shard, or a single one if the group is not a shard.
 type shardPipes struct {
 	conns []*client.Conn
 	pipes []*client.Pipe
@@ -117,7 +117,7 @@ type shardPipes struct {
 }
 
 func dialShards(to backup.Remote) (*shardPipes, error) {
-	list, err := restingShards(to)
+	list, err := listStableShards(to)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 	p := &shardPipes{table: command.NewTable(command.Families()...), slots: make([]slot.Set, len(list))}
 	for i, s := range list {
 		to.Address = s["leader"]
-		c, err := client.Dial(to, importDialMax)
+		c, err := client.Dial(to, dialTimeout)
 		if err == nil {
 			p.conns, p.pipes = append(p.conns, c), append(p.pipes, c.Pipe())
 			err = p.slots[i].UnmarshalText([]byte(s["slots"]))
@@ -140,7 +140,7 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 	return p, nil
 }
 
-// Send sends a command to the shard of its keys. One without keys goes to all, except FUNCTION, which the first shard passes on.
+// Send sends a command to the shard of its keys. A command without keys goes to all shards, except FUNCTION, which the first shard distributes.
 func (p *shardPipes) Send(name string, args [][]byte) error {
 	n, spec := slot.None, p.table.Lookup(args[0])
 	if len(p.pipes) == 1 || spec != nil && spec.Name == "FUNCTION" {
@@ -155,7 +155,7 @@ func (p *shardPipes) Send(name string, args [][]byte) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	if n != slot.None { // if no shard has the slot, the first one says so
+	if n != slot.None { // if no shard owns the slot, the first one returns the error
 		return p.pipes[max(0, slices.IndexFunc(p.slots, func(s slot.Set) bool { return s.Has(n) }))].Send(name, args)
 	}
 	for _, pipe := range p.pipes {
@@ -172,7 +172,7 @@ func (p *shardPipes) Wait() (err error) {
 	return err
 }
 
-// Close ends the connections.
+// Close closes the connections.
 func (p *shardPipes) Close() {
 	for _, c := range p.conns {
 		c.Close()

@@ -38,20 +38,20 @@ func remoteFlagsAs(flags *flag.FlagSet, name, address, what string) (from func()
 	}
 }
 
-// errNotServing ends the program with exit code 1 after a table with the reason.
+// errNotServing makes the program exit with code 1, after the table that shows the reason.
 var errNotServing = errors.New("the group does not serve reads and writes now")
 
 func runStatus(args []string) error {
 	flags := toolFlags("status", "status [--from HOST:PORT]")
 	from := remoteFlags(flags, "127.0.0.1:6379", "client `address` of any member of the group")
-	if err := parse(flags, args); err != nil {
+	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
 	remote, err := from()
 	if err != nil {
 		return err
 	}
-	group, err := status.Ask(remote)
+	group, err := status.Query(remote)
 	if errors.Is(err, status.ErrJoining) {
 		return fmt.Errorf("status: %w", err)
 	}
@@ -61,7 +61,7 @@ func runStatus(args []string) error {
 	if err := group.Write(os.Stdout); err != nil {
 		return err
 	}
-	if _, works := group.Verdict(); !works {
+	if _, works := group.Summary(); !works {
 		return errNotServing
 	}
 	return writeShards(os.Stdout, remote)
@@ -69,7 +69,7 @@ func runStatus(args []string) error {
 
 func runCheck(args []string) error {
 	flags := toolFlags("check", "check FILE")
-	if err := parseSome(flags, args); err != nil {
+	if err := parseLeadingFlags(flags, args); err != nil {
 		return err
 	}
 	if flags.NArg() != 1 {

@@ -48,33 +48,33 @@ func toolFlags(name, usage string) *flag.FlagSet {
 	return flags
 }
 
-// parse parses the arguments of a tool that takes only flags.
-func parse(flags *flag.FlagSet, args []string) error {
-	err := parseSome(flags, args)
+// parseFlags parses the arguments of a tool that takes only flags.
+func parseFlags(flags *flag.FlagSet, args []string) error {
+	err := parseLeadingFlags(flags, args)
 	if err == nil && flags.NArg() > 0 {
 		err = fmt.Errorf("unexpected argument %q; see %s --help", flags.Arg(0), flags.Name())
 	}
 	return err
 }
 
-// parseSome parses the flags, and leaves the arguments after them to its caller.
-func parseSome(flags *flag.FlagSet, args []string) error {
-	failed := flags.Output()
+// parseLeadingFlags parses the flags, and leaves the arguments after them to its caller.
+func parseLeadingFlags(flags *flag.FlagSet, args []string) error {
+	output := flags.Output()
 	flags.SetOutput(io.Discard) // main prints the error, once
 	err := flags.Parse(args)
 	if errors.Is(err, flag.ErrHelp) {
-		flags.SetOutput(failed)
+		flags.SetOutput(output)
 		flags.Usage()
 	}
 	return err
 }
 
-// workshop returns what tools for directories need.
-func workshop() backup.Tool {
+// newBackupTool returns a backup.Tool that reports to standard error.
+func newBackupTool() backup.Tool {
 	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	p := &progress{}
 	go p.report(os.Stderr)
-	return backup.Tool{Log: logger, Progress: p.tell, Fatal: func(reason string) {
+	return backup.Tool{Log: logger, Progress: p.update, Fatal: func(reason string) {
 		fmt.Fprintln(os.Stderr, reason)
 		os.Exit(1)
 	}}
@@ -87,7 +87,7 @@ func runBackup(args []string) error {
 	revision := flags.Uint64("revision", 0, "the `revision` to be backed up; 0 is the newest")
 	all := flags.Bool("all", false, "back up all shards of the cluster, into the new folder that --out names")
 	out := flags.String("out", "", "`file` to be written, which must not be there yet; none is standard output")
-	if err := parse(flags, args); err != nil {
+	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
 	remote, err := from()
@@ -103,9 +103,9 @@ func runBackup(args []string) error {
 	case *all:
 		return backupAll(remote, *out)
 	case *dir != "":
-		h, err = workshop().TakeDir(*dir, *revision, *out, os.Stdout)
+		h, err = newBackupTool().TakeDir(*dir, *revision, *out, os.Stdout)
 	default:
-		h, err = workshop().Take(remote, *revision, *out, os.Stdout)
+		h, err = newBackupTool().Take(remote, *revision, *out, os.Stdout)
 	}
 	if err != nil {
 		return fmt.Errorf("backup: %w", err)
@@ -141,27 +141,27 @@ func runRestore(args []string) error {
 	file := flags.String("from", "", "`file` that redoubt backup wrote")
 	dir := flags.String("dir", "", "data `directory` to be made; it must be empty or not there")
 	bump := bumpFlag(flags)
-	if err := parse(flags, args); err != nil {
+	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
 	if *file == "" || *dir == "" {
 		return errors.New("give --from and --dir; see redoubt restore --help")
 	}
-	h, err := workshop().Restore(*file, *dir, *bump)
+	h, err := newBackupTool().Restore(*file, *dir, *bump)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("Restored revision %d of cluster %016x, content %016x, as a new cluster of one in %s\n", h.Revision, h.Cluster, h.Content, *dir)
-	sayBump(h.Revision, *bump)
+	printBump(h.Revision, *bump)
 	return nil
 }
 
-// bumpFlag adds a flag with the name that it has in etcdutl, where it requires --mark-compacted.
+// bumpFlag adds --bump-revision, which is named as in etcdutl. There it also requires --mark-compacted.
 func bumpFlag(flags *flag.FlagSet) *uint64 {
 	return flags.Uint64("bump-revision", 0, "skip this number of `revisions` and compact all before them, for clients that saw later revisions of the old cluster")
 }
 
-func sayBump(revision, bump uint64) {
+func printBump(revision, bump uint64) {
 	if bump > 0 {
 		fmt.Printf("It goes on from revision %d; what was before that is compacted\n", revision+bump)
 	}
@@ -172,18 +172,18 @@ func runRecover(args []string) error {
 	dir := flags.String("dir", "", "data `directory` of a node that is not running")
 	skip := flags.Uint64("skip-entry", 0, "leave out the entry of this `index`: the last resort when a node stops at it")
 	bump := bumpFlag(flags)
-	if err := parse(flags, args); err != nil {
+	if err := parseFlags(flags, args); err != nil {
 		return err
 	}
 	if *dir == "" {
 		return errors.New("give --dir; see redoubt recover --help")
 	}
-	r, err := workshop().Recover(*dir, *skip, *bump)
+	r, err := newBackupTool().Recover(*dir, *skip, *bump)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
 	fmt.Printf("Recovered up to revision %d as a new cluster of one in %s\n", r.Revision, *dir)
-	sayBump(r.Revision, *bump)
+	printBump(r.Revision, *bump)
 	if r.Behind > 0 {
 		fmt.Printf("The last %d entries of the log were kept, though only the lost members knew whether they were committed\n", r.Behind)
 	}

@@ -8,12 +8,11 @@ import (
 // version of the program.
 const version = "0.4.0"
 
-// commit is the commit that the program was built from, if the linker was given it, as by dist/package.sh.
+// commit is the commit that the program was built from. dist/package.sh sets it through the linker.
 var commit = ""
 
-// builtFrom returns the commit, or the one that Go has recorded in the program; "" if neither is known. It also says whether the source had
-// changes.
-func builtFrom() string {
+// buildCommit returns commit, or else the commit that Go recorded in the program, with a suffix if the source was modified. It returns "" if neither is known.
+func buildCommit() string {
 	if commit != "" {
 		return commit
 	}
@@ -21,12 +20,11 @@ func builtFrom() string {
 	if !ok {
 		return ""
 	}
-	return recordedIn(info)
+	return commitFromBuildInfo(info)
 }
 
-// recordedIn returns the commit that Go has recorded. After `go install ...@latest` only the module's version is known. That ends with the commit,
-// or is the name of a tag.
-func recordedIn(info *debug.BuildInfo) string {
+// commitFromBuildInfo returns the commit that Go recorded. After `go install ...@latest` only the module version is known, which either ends with the commit or is the name of a tag.
+func commitFromBuildInfo(info *debug.BuildInfo) string {
 	var revision, changed string
 	for _, s := range info.Settings {
 		switch s.Key {
@@ -53,7 +51,7 @@ func recordedIn(info *debug.BuildInfo) string {
 // versionLine returns a line that begins like that of Redis.
 func versionLine() string {
 	line := "Redoubt server v=" + version
-	if from := builtFrom(); from != "" {
+	if from := buildCommit(); from != "" {
 		line += " commit=" + from
 	}
 	return line

@@ -44,7 +44,7 @@ func Clients(view *conf.View) (*tls.Config, error) {
 
 // Members returns the TLS configuration for connections to other members.
 func Members(view *conf.View) (*tls.Config, error) {
-	cert, err := own(view)
+	cert, err := clientCertificate(view)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func Source(view *conf.View) (*tls.Config, error) {
 		return err
 	}}
 	if view.String("tls-client-cert-file") != "" || view.String("tls-cert-file") != "" {
-		cert, err := own(view)
+		cert, err := clientCertificate(view)
 		if err != nil {
 			return nil, err
 		}
@@ -93,13 +93,13 @@ func Check(view *conf.View) error {
 	case view.Bool("tls-cluster"):
 		_, err = Members(view)
 	case view.String("tls-client-cert-file") != "" && view.String("tls-client-key-file") != "":
-		_, err = own(view)
+		_, err = clientCertificate(view)
 	}
 	return err
 }
 
-// own returns the certificate that this node presents when it connects to another server: tls-client-cert-file, or tls-cert-file if the former is not set.
-func own(view *conf.View) (tls.Certificate, error) {
+// clientCertificate returns the certificate that this node presents when it connects to another server: tls-client-cert-file, or tls-cert-file if the former is not set.
+func clientCertificate(view *conf.View) (tls.Certificate, error) {
 	if view.String("tls-client-cert-file") != "" {
 		return certificate(view, "tls-client-cert-file", "tls-client-key-file")
 	}
@@ -147,20 +147,20 @@ func authorities(view *conf.View) (*x509.CertPool, error) {
 }
 
 // versions returns the lowest and the highest TLS version that tls-protocols lists. For an empty list, it returns TLS 1.2 and 0, which means no upper limit.
-func versions(text string) (least, most uint16, err error) {
+func versions(text string) (minVersion, maxVersion uint16, err error) {
 	known := map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
 	for _, name := range strings.Fields(text) {
 		v, ok := known[strings.ToLower(name)]
 		if !ok {
 			return 0, 0, fmt.Errorf("tls-protocols: %q is not spoken; TLSv1.2 and TLSv1.3 are", name)
 		}
-		if least == 0 || v < least {
-			least = v
+		if minVersion == 0 || v < minVersion {
+			minVersion = v
 		}
-		most = max(most, v)
+		maxVersion = max(maxVersion, v)
 	}
-	if least == 0 {
-		least = tls.VersionTLS12
+	if minVersion == 0 {
+		minVersion = tls.VersionTLS12
 	}
-	return least, most, nil
+	return minVersion, maxVersion, nil
 }

@@ -1,5 +1,4 @@
-// Package redisdir reads what redis-server left in its folder: an RDB file, or an append-only file in one piece or in several. It gives the content as
-// commands that make the same keys.
+// Package redisdir reads what redis-server left in its directory: an RDB file, or an append-only file in one or several parts. It returns the content as commands that recreate the keys.
 package redisdir
 
 import (
@@ -22,7 +21,7 @@ type Names struct {
 
 // Source is the data to read.
 type Source struct {
-	Path    string  // what a person would call it: the file, or the folder of the append-only file
+	Path    string  // for messages: the file, or the directory of the append-only file
 	Renames Renames // of the server that wrote it
 	parts   []part
 
@@ -33,17 +32,16 @@ type Source struct {
 
 // part is one file of a source.
 type part struct {
-	path string
-	from int64 // where the reading goes on, behind an RDB file that was read
-	last bool  // a command that was cut off at its end is no damage: redis-server was writing it
-	log  bool  // commands may follow the RDB file with which it begins. Behind any other RDB file redis-server ignores what follows
+	path   string
+	offset int64 // where reading continues, after an RDB preamble that was already read
+	last   bool  // a truncated final command is not corruption: redis-server was still writing it
+	isAOF  bool  // commands may follow its RDB preamble. After any other RDB file, redis-server ignores trailing data
 }
 
-// manifestSuffix is behind appendfilename in the name of the file that lists the parts.
+// manifestSuffix follows appendfilename in the name of the file that lists the parts.
 const manifestSuffix = ".manifest"
 
-// Find looks for data of redis-server in a folder. source is nil if there are none. ignored lists files with data that a redis-server with these
-// directives would not read either.
+// Find looks for the data of redis-server in a directory. source is nil if there is none. ignored lists data files that a redis-server with these directives would not read either.
 func Find(dir string, names Names) (source *Source, ignored []string, err error) {
 	folder := filepath.Join(dir, names.AppendDir)
 	manifest := filepath.Join(folder, names.AppendFile+manifestSuffix)
@@ -55,10 +53,10 @@ func Find(dir string, names Names) (source *Source, ignored []string, err error)
 	appendOnly := []candidate{
 		{manifest, func() (*Source, error) { return readManifest(folder, manifest) }},
 		{single, func() (*Source, error) {
-			return &Source{Path: single, parts: []part{{path: single, last: true, log: true}}}, nil
+			return &Source{Path: single, parts: []part{{path: single, last: true, isAOF: true}}}, nil
 		}},
 	}
-	all := append(appendOnly, candidate{dump, func() (*Source, error) { return One(dump), nil }})
+	all := append(appendOnly, candidate{dump, func() (*Source, error) { return SingleFile(dump), nil }})
 	for i, c := range all {
 		info, err := os.Stat(c.path)
 		if errors.Is(err, os.ErrNotExist) || err == nil && (info.IsDir() || info.Size() == 0) {
@@ -78,10 +76,12 @@ func Find(dir string, names Names) (source *Source, ignored []string, err error)
 	return source, ignored, nil
 }
 
-// One is a single file: an RDB file, or an append-only file, which may begin as an RDB file.
-func One(path string) *Source { return &Source{Path: path, parts: []part{{path: path, last: true}}} }
+// SingleFile returns the source for one file: an RDB file, or an append-only file, which may have an RDB preamble.
+func SingleFile(path string) *Source {
+	return &Source{Path: path, parts: []part{{path: path, last: true}}}
+}
 
-// At returns the file of Redis at a path, or the folder in which Redis 7 and later keeps its append-only file.
+// At returns the source at a path: a single file, or the directory in which Redis 7 and later keeps its append-only file.
 func At(path string) (*Source, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -90,10 +90,10 @@ func At(path string) (*Source, error) {
 	if info.IsDir() {
 		return Folder(path)
 	}
-	return One(path), nil
+	return SingleFile(path), nil
 }
 
-// Folder is the append-only file whose parts lie in a folder, as redis-server keeps it since 7.0.
+// Folder returns the source for a multi-part append-only file, which redis-server has written since 7.0.
 func Folder(path string) (*Source, error) {
 	manifests, err := filepath.Glob(filepath.Join(path, "*"+manifestSuffix))
 	if err != nil {
@@ -107,8 +107,8 @@ func Folder(path string) (*Source, error) {
 
 // readManifest reads the list of the parts of an append-only file:
 //
-//	file appendonly.aof.1.base.rdb seq 1 type b     where it begins
-//	file appendonly.aof.1.incr.aof seq 1 type i     what came then; the last one was being written
+//	file appendonly.aof.1.base.rdb seq 1 type b     the base
+//	file appendonly.aof.1.incr.aof seq 1 type i     later commands; the last such part was being written
 //	file appendonly.aof.0.incr.aof seq 0 type h     history, which is not read
 func readManifest(folder, manifest string) (*Source, error) {
 	text, err := os.ReadFile(manifest)
@@ -123,16 +123,16 @@ func readManifest(folder, manifest string) (*Source, error) {
 			continue
 		}
 		pairs, ok := words.Append(nil, []byte(l)) // a name with a space is in quotes
-		facts := map[string]string{}
+		fields := map[string]string{}
 		for i := 0; i+1 < len(pairs); i += 2 {
-			facts[string(pairs[i])] = string(pairs[i+1])
+			fields[string(pairs[i])] = string(pairs[i+1])
 		}
-		name, kind := facts["file"], facts["type"]
+		name, kind := fields["file"], fields["type"]
 		if !ok || name == "" || name != filepath.Base(name) || len(kind) != 1 || !strings.Contains("bih", kind) {
 			return nil, fmt.Errorf("%s, line %d: %q does not name a part of the append-only file", manifest, line, l)
 		}
 		if kind != "h" {
-			s.parts = append(s.parts, part{path: filepath.Join(folder, name), log: kind == "i"})
+			s.parts = append(s.parts, part{path: filepath.Join(folder, name), isAOF: kind == "i"})
 		}
 	}
 	if len(s.parts) == 0 {

@@ -10,34 +10,33 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// pieceBytes is how much of a collection one command holds: a request of the log has a largest size.
+// pieceBytes is how much of a collection goes into one command, because the size of a request in the log is limited.
 const pieceBytes = 1 << 20
 
-// wholeStreamMax is the size up to which a stream is one command. It is larger, since a command adds only one entry.
+// wholeStreamMax is the size up to which a stream is sent as one command. It is larger than pieceBytes, because XADD adds only one entry.
 const wholeStreamMax = 16 << 20
 
-// Files have their keys in the order of a hash table. To store keys in that order costs twice as much as by name, since each goes to another place in memory.
-// So they are sorted, many at a time.
+// RDB files list their keys in hash table order. Storing keys in that order costs twice as much as in name order, because each one touches a different part of memory. So keys are sorted in large batches.
 const (
 	sortedKeys  = 1 << 16
 	sortedBytes = 32 << 20
 )
 
-// later collects keys, and passes them on when there are many.
-func (r *reader) later(k rdb.Key) error {
+// bufferKey collects keys, and emits them when the batch is full.
+func (r *reader) bufferKey(k rdb.Key) error {
 	r.keys = append(r.keys, k)
 	r.bytes += len(k.Name) + len(k.Value.String) + sizeOf(k.Value)
 	if len(r.keys) < sortedKeys && r.bytes < sortedBytes {
 		return nil
 	}
-	return r.sorted()
+	return r.flushSorted()
 }
 
-// sorted passes on the collected keys in order of their names.
-func (r *reader) sorted() error {
+// flushSorted emits the collected keys in name order.
+func (r *reader) flushSorted() error {
 	slices.SortFunc(r.keys, func(a, b rdb.Key) int { return cmp.Or(cmp.Compare(a.DB, b.DB), bytes.Compare(a.Name, b.Name)) })
 	for _, k := range r.keys {
-		if err := r.key(k); err != nil {
+		if err := r.emitKey(k); err != nil {
 			return err
 		}
 	}
@@ -46,8 +45,8 @@ func (r *reader) sorted() error {
 	return nil
 }
 
-// key gives the commands that make a key.
-func (r *reader) key(k rdb.Key) error {
+// emitKey emits the commands that create a key.
+func (r *reader) emitKey(k rdb.Key) error {
 	v := k.Value
 	switch v.Type {
 	case rdb.String:
@@ -58,26 +57,26 @@ func (r *reader) key(k rdb.Key) error {
 		return r.emit(Command{k.DB, args})
 	case rdb.Stream:
 		if sizeOf(v) > wholeStreamMax {
-			return r.entries(k)
+			return r.emitStreamEntries(k)
 		}
-		return r.whole(k)
+		return r.emitRestore(k)
 	}
 	if sizeOf(v) <= pieceBytes {
-		return r.whole(k)
+		return r.emitRestore(k)
 	}
-	return r.pieces(k)
+	return r.emitInPieces(k)
 }
 
-// whole makes a key by RESTORE. This keeps its encoding, and data that no other command sets, such as the groups of a stream.
-func (r *reader) whole(k rdb.Key) error {
+// emitRestore creates a key with RESTORE. This preserves its encoding, and data that no other command sets, such as the consumer groups of a stream.
+func (r *reader) emitRestore(k rdb.Key) error {
 	return r.emit(Command{k.DB, [][]byte{[]byte("RESTORE"), k.Name, decimal(k.Deadline), rdb.AppendPlainDump(nil, k.Value), []byte("REPLACE"), []byte("ABSTTL")}})
 }
 
-// entries makes a large stream: RESTORE brings all but its entries, which are then added one by one.
-func (r *reader) entries(k rdb.Key) error {
+// emitStreamEntries creates a large stream: RESTORE sets everything but the entries, which are then added one by one.
+func (r *reader) emitStreamEntries(k rdb.Key) error {
 	s, bare := k.Value.Stream, *k.Value.Stream
 	bare.Entries, bare.First, bare.Last, bare.Added = nil, rdb.StreamID{}, rdb.StreamID{}, 0
-	if err := r.whole(rdb.Key{DB: k.DB, Name: k.Name, Value: &rdb.Value{Type: rdb.Stream, Stream: &bare}}); err != nil {
+	if err := r.emitRestore(rdb.Key{DB: k.DB, Name: k.Name, Value: &rdb.Value{Type: rdb.Stream, Stream: &bare}}); err != nil {
 		return err
 	}
 	text := func(id rdb.StreamID) []byte { return fmt.Appendf(nil, "%d-%d", id.Millis, id.Seq) }
@@ -90,14 +89,14 @@ func (r *reader) entries(k rdb.Key) error {
 	if err := r.emit(Command{k.DB, [][]byte{[]byte("XSETID"), k.Name, text(s.Last), []byte("ENTRIESADDED"), added}}); err != nil {
 		return err
 	}
-	return r.deadline(k)
+	return r.emitDeadline(k)
 }
 
-// pieces makes a large collection by several commands.
-func (r *reader) pieces(k rdb.Key) error {
+// emitInPieces creates a large collection with several commands.
+func (r *reader) emitInPieces(k rdb.Key) error {
 	v := k.Value
 	p := piece{r: r, k: k}
-	err := r.emit(Command{k.DB, [][]byte{[]byte("DEL"), k.Name}}) // the pieces would be added to a key of that name
+	err := r.emit(Command{k.DB, [][]byte{[]byte("DEL"), k.Name}}) // otherwise the pieces would be added to an existing key
 	if err != nil {
 		return err
 	}
@@ -142,10 +141,10 @@ func (r *reader) pieces(k rdb.Key) error {
 			return err
 		}
 	}
-	return r.deadline(k)
+	return r.emitDeadline(k)
 }
 
-func (r *reader) deadline(k rdb.Key) error {
+func (r *reader) emitDeadline(k rdb.Key) error {
 	if k.Deadline == 0 {
 		return nil
 	}
@@ -184,7 +183,7 @@ func (p *piece) flush() error {
 	return p.r.emit(c)
 }
 
-// sizeOf is about how many bytes a collection has.
+// sizeOf returns the approximate size of a collection in bytes.
 func sizeOf(v *rdb.Value) (n int) {
 	for _, b := range v.List {
 		n += len(b) + 8
@@ -205,22 +204,22 @@ func sizeOf(v *rdb.Value) (n int) {
 }
 
 func sizeOfStream(s *rdb.StreamValue) (n int) {
-	const head = 40 // of each part, beside its texts
+	const overhead = 40 // per item, in addition to its strings
 	for _, e := range s.Entries {
-		n += head + int(Size(e.Pairs))
+		n += overhead + int(Size(e.Pairs))
 	}
 	if s.Once != nil {
 		for _, p := range s.Once.Producers {
-			n += head + len(p.Name)
+			n += overhead + len(p.Name)
 			for _, sent := range p.Sent {
-				n += head + len(sent.Name)
+				n += overhead + len(sent.Name)
 			}
 		}
 	}
 	for _, g := range s.Groups {
-		n += head*(1+len(g.Pending)) + len(g.Name)
+		n += overhead*(1+len(g.Pending)) + len(g.Name)
 		for _, c := range g.Consumers {
-			n += head + len(c.Name)
+			n += overhead + len(c.Name)
 		}
 	}
 	return n

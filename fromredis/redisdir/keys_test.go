@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
-// TestReadKeys: the keys of an RDB file are given as they are, and Read goes on behind them. In front of a log, none has ended.
+// TestReadKeys: the keys of an RDB file are passed on directly, and Read continues after them. In the preamble of an append-only file, no key counts as expired.
 func TestReadKeys(t *testing.T) {
 	var b bytes.Buffer
 	w := rdb.NewWriter(&b, rdb.Version)
@@ -52,7 +52,7 @@ func TestReadKeys(t *testing.T) {
 		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s := One(path)
+		s := SingleFile(path)
 		var keys, rest []string
 		_, err := s.ReadKeys(1500, nil, Keys{
 			Key: func(k rdb.Key) error { keys = append(keys, fmt.Sprint(string(k.Name), " ", k.Deadline)); return nil },
@@ -68,8 +68,8 @@ func TestReadKeys(t *testing.T) {
 			rest = append(rest, string(bytes.Join(cmd.Args, []byte(" "))))
 			return nil
 		})
-		if err != nil || s.Logged() != c.logged || !slices.Equal(keys, c.keys) || !slices.Equal(rest, c.rest) {
-			t.Errorf("%s: %q and %q, logged %t, %v; want %q and %q, %t", c.name, keys, rest, s.Logged(), err, c.keys, c.rest, c.logged)
+		if err != nil || s.HasAOF() != c.logged || !slices.Equal(keys, c.keys) || !slices.Equal(rest, c.rest) {
+			t.Errorf("%s: %q and %q, logged %t, %v; want %q and %q, %t", c.name, keys, rest, s.HasAOF(), err, c.keys, c.rest, c.logged)
 		}
 		if want := int64(len(c.keys)); c.name == "preamble" && report.Keys != want {
 			t.Errorf("%s: %d keys are reported, want %d", c.name, report.Keys, want)

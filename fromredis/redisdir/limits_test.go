@@ -27,7 +27,7 @@ func (e *endless) Read(b []byte) (int, error) {
 
 // TestDumpWithoutEnd: every loop of the format ends at the limit.
 func TestDumpWithoutEnd(t *testing.T) {
-	const most, many = 64 << 10, "\x80\x7f\xff\xff\xff"
+	const limit, many = 64 << 10, "\x80\x7f\xff\xff\xff"
 	for name, c := range map[string]struct{ head, again string }{
 		"a string":            {"\x00\x01k" + many, "x"},
 		"a name":              {"\x00" + many, "x"},
@@ -39,8 +39,8 @@ func TestDumpWithoutEnd(t *testing.T) {
 		"groups":              {"\x0f\x01k\x00\x00\x00\x00" + many, "\x00"},
 		"pending entries":     {"\x0f\x01k\x00\x00\x00\x00\x01\x01g\x00\x00" + many, "\x00"},
 	} {
-		in := io.MultiReader(strings.NewReader("REDIS0011"+c.head), io.LimitReader(&endless{text: c.again}, 4*most))
-		if _, err := ReadDump(bufio.NewReader(in), most, nil, nil); !errors.Is(err, ErrLarge) {
+		in := io.MultiReader(strings.NewReader("REDIS0011"+c.head), io.LimitReader(&endless{text: c.again}, 4*limit))
+		if _, err := ReadDump(bufio.NewReader(in), limit, nil, nil); !errors.Is(err, ErrLarge) {
 			t.Errorf("%s: %v, want ErrLarge", name, err)
 		}
 	}
@@ -62,20 +62,20 @@ func TestLimitsAreInclusive(t *testing.T) {
 
 // TestLongTransaction: it is passed on while it is read, and only if it has an end.
 func TestLongTransaction(t *testing.T) {
-	const sets = 3 * heldMax >> 16
+	const sets = 3 * bufferedBytesMax >> 16
 	open := redistest.Commands("MULTI") + strings.Repeat(redistest.Commands("SET k "+strings.Repeat("v", 1<<16)), sets)
 	for text, want := range map[string]int{open: 0, open + redistest.Commands("EXEC", "MULTI", "DEL k"): sets} {
 		var r reader
 		got := 0
 		r.emit = func(Command) error {
-			if got++; got == 1 && r.report.Bytes > 2*heldMax {
+			if got++; got == 1 && r.report.Bytes > 2*bufferedBytesMax {
 				t.Errorf("%d bytes were kept before the first command", r.report.Bytes)
 			}
 			return nil
 		}
-		err := r.part(part{path: filepath.Join(files(t, map[string]string{"f": text}), "f"), last: true})
-		if err != nil || got != want || r.report.CutOff == "" {
-			t.Errorf("%d commands, cut off at %q, %v; want %d and a cut", got, r.report.CutOff, err, want)
+		err := r.readPart(part{path: filepath.Join(files(t, map[string]string{"f": text}), "f"), last: true})
+		if err != nil || got != want || r.report.TruncatedAt == "" {
+			t.Errorf("%d commands, cut off at %q, %v; want %d and a cut", got, r.report.TruncatedAt, err, want)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func TestLargeStream(t *testing.T) {
 		got = append(got, string(c.Args[0])+" "+string(c.Args[2]))
 		return nil
 	}}
-	err := r.later(rdb.Key{Name: []byte("s"), Deadline: 5, Value: &rdb.Value{Type: rdb.Stream, Stream: s}})
+	err := r.bufferKey(rdb.Key{Name: []byte("s"), Deadline: 5, Value: &rdb.Value{Type: rdb.Stream, Stream: s}})
 	if want := []string{"RESTORE 0", "XADD 0-1", "XADD 0-2", "XSETID 9-0", "PEXPIREAT 5"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v; want %q", got, err, want)
 	}

@@ -119,13 +119,13 @@ func TestLogCutOff(t *testing.T) {
 		if w, ok := ends[n]; ok {
 			want = w
 		}
-		s := One(filepath.Join(files(t, map[string]string{"a": whole[:n]}), "a"))
+		s := SingleFile(filepath.Join(files(t, map[string]string{"a": whole[:n]}), "a"))
 		got, r, err := read(s, 0)
 		if err != nil || len(got) != want {
 			t.Fatalf("the first %d bytes give %q, %v; want %d commands", n, got, err, want)
 		}
-		if _, clean := ends[n]; clean != (r.CutOff == "") && n > 16 {
-			t.Errorf("the first %d bytes are said to be cut off: %q", n, r.CutOff)
+		if _, clean := ends[n]; clean != (r.TruncatedAt == "") && n > 16 {
+			t.Errorf("the first %d bytes are said to be cut off: %q", n, r.TruncatedAt)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestDamageIsNamed(t *testing.T) {
 		"a foreign dump": {"REDIS9999xxxxxxxx", "version"},
 	} {
 		path := filepath.Join(files(t, map[string]string{"f": c.text}), "f")
-		if _, _, err := read(One(path), 0); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), path) {
+		if _, _, err := read(SingleFile(path), 0); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v, want %q and the file's name in it", name, err, c.want)
 		}
 	}
@@ -149,13 +149,13 @@ func TestDamageIsNamed(t *testing.T) {
 
 func TestReaderStops(t *testing.T) {
 	stop := errors.New("stop")
-	s := One(filepath.Join(files(t, map[string]string{"f": redistest.Commands("SET a 1", "SET b 2")}), "f"))
+	s := SingleFile(filepath.Join(files(t, map[string]string{"f": redistest.Commands("SET a 1", "SET b 2")}), "f"))
 	if _, err := s.Read(0, nil, func(Command) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("%v, want the receiver's error", err)
 	}
 }
 
-// Large collections come in pieces, since a request of the log has a largest size, and their deadlines with them.
+// Large collections are emitted in pieces, with their deadlines, because the size of a request is limited.
 func TestPieces(t *testing.T) {
 	var b bytes.Buffer
 	w := rdb.NewWriter(&b, rdb.VersionFields)
@@ -178,7 +178,7 @@ func TestPieces(t *testing.T) {
 		t.Fatal(err)
 	}
 	counts := map[string]int{}
-	_, err := One(filepath.Join(files(t, map[string]string{"f": b.String()}), "f")).Read(0, nil, func(c Command) error {
+	_, err := SingleFile(filepath.Join(files(t, map[string]string{"f": b.String()}), "f")).Read(0, nil, func(c Command) error {
 		size := 0
 		for _, a := range c.Args {
 			size += len(a)
@@ -207,7 +207,7 @@ func FuzzLog(f *testing.F) {
 			t.Fatal(err)
 		}
 		total := 0
-		_, err := One(path).Read(0, nil, func(c Command) error {
+		_, err := SingleFile(path).Read(0, nil, func(c Command) error {
 			for _, a := range c.Args {
 				total += len(a)
 			}
@@ -238,8 +238,8 @@ func TestCommandsLoseNothing(t *testing.T) {
 		return nil
 	}}
 	err := errors.Join(
-		r.key(rdb.Key{Name: []byte("s"), Deadline: 5, Value: &rdb.Value{Type: rdb.String, String: []byte("v")}}),
-		r.pieces(rdb.Key{Name: []byte("z"), Value: &rdb.Value{Type: rdb.ZSet, ZSet: []rdb.Member{{Name: []byte("m"), Score: 1.0000000000000002}}}}))
+		r.emitKey(rdb.Key{Name: []byte("s"), Deadline: 5, Value: &rdb.Value{Type: rdb.String, String: []byte("v")}}),
+		r.emitInPieces(rdb.Key{Name: []byte("z"), Value: &rdb.Value{Type: rdb.ZSet, ZSet: []rdb.Member{{Name: []byte("m"), Score: 1.0000000000000002}}}}))
 	if want := []string{"SET s v PXAT 5", "DEL z", "ZADD z 1.0000000000000002 m"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v; want %q", got, err, want)
 	}

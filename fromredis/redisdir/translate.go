@@ -20,10 +20,10 @@ import (
 //
 // TRIMSLOTS, SFLUSH and CLUSTER FLUSHSLOT delete keys by slot. They have no counterpart, so they stay as they are, and the receiver refuses them.
 
-// Renames maps the names that rename-command gave to commands, in capitals, to their usual names. A server logs a command by the name that the client used.
+// Renames maps the upper-case names that rename-command gave to commands to their original names. A server logs a command under the name that the client used.
 type Renames map[string]string
 
-// Add notes a line of rename-command. A command without a new name is disabled, and never logged.
+// Add records a rename-command directive. A command without a new name is disabled, and never logged.
 func (r Renames) Add(usual, renamed string) {
 	if renamed != "" {
 		r[strings.ToUpper(renamed)] = strings.ToUpper(usual)
@@ -33,7 +33,7 @@ func (r Renames) Add(usual, renamed string) {
 // nameMax is how many bytes of a command's name are compared.
 const nameMax = 1024
 
-// Undo gives a command its usual name, and returns that name in capitals.
+// Undo restores a command's original name, and returns that name in upper case.
 func (r Renames) Undo(args [][]byte) string {
 	name := strings.ToUpper(string(args[0][:min(len(args[0]), nameMax)]))
 	if usual, ok := r[name]; ok {
@@ -48,7 +48,7 @@ func Translate(name string, args [][]byte) [][]byte {
 	case "PFCOUNT", "PING", "REPLCONF":
 		return nil
 	case "CLUSTER":
-		if is(args, 1, "SETSLOT") || is(args, 1, "SYNCSLOTS") {
+		if argEquals(args, 1, "SETSLOT") || argEquals(args, 1, "SYNCSLOTS") {
 			return nil
 		}
 	case "RESTORE-ASKING":
@@ -56,14 +56,14 @@ func Translate(name string, args [][]byte) [][]byte {
 	case "XADD", "XTRIM":
 		return translateStream(args)
 	case "FUNCTION":
-		if len(args) >= 5 && is(args, 1, "LOAD") && is(args, 2, "LUA") {
+		if len(args) >= 5 && argEquals(args, 1, "LOAD") && argEquals(args, 2, "LUA") {
 			return loadFunction(fmt.Appendf(nil, "#!lua name=%s\n%s", args[3], args[len(args)-1]))
 		}
 	}
 	return args
 }
 
-func is(args [][]byte, i int, word string) bool {
+func argEquals(args [][]byte, i int, word string) bool {
 	return i < len(args) && bytes.EqualFold(args[i], []byte(word))
 }
 
@@ -71,23 +71,23 @@ func loadFunction(code []byte) [][]byte {
 	return [][]byte{[]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), code}
 }
 
-// translateStream is Translate for XADD and XTRIM. Their options end at the id; behind it LIMIT may be the name of a field.
+// translateStream is Translate for XADD and XTRIM. Their options end at the ID; after it, LIMIT may be the name of a field.
 func translateStream(args [][]byte) [][]byte {
-	once := false
+	idempotent := false
 	for i := 2; i+1 < len(args); {
 		switch {
-		case is(args, i, "LIMIT"):
+		case argEquals(args, i, "LIMIT"):
 			args = slices.Delete(args, i, i+2)
-		case is(args, i, "NOMKSTREAM"), is(args, i, "KEEPREF"), is(args, i, "DELREF"), is(args, i, "ACKED"):
+		case argEquals(args, i, "NOMKSTREAM"), argEquals(args, i, "KEEPREF"), argEquals(args, i, "DELREF"), argEquals(args, i, "ACKED"):
 			i++
-		case is(args, i, "IDMPAUTO"):
-			i, once = i+2, true
-		case is(args, i, "IDMP"):
-			i, once = i+3, true
-		case once && is(args, i, "*"):
+		case argEquals(args, i, "IDMPAUTO"):
+			i, idempotent = i+2, true
+		case argEquals(args, i, "IDMP"):
+			i, idempotent = i+3, true
+		case idempotent && argEquals(args, i, "*"):
 			return nil
-		case is(args, i, "MAXLEN"), is(args, i, "MINID"):
-			if is(args, i+1, "=") || is(args, i+1, "~") {
+		case argEquals(args, i, "MAXLEN"), argEquals(args, i, "MINID"):
+			if argEquals(args, i+1, "=") || argEquals(args, i+1, "~") {
 				i++
 			}
 			i += 2

@@ -1,5 +1,4 @@
-// Package client sends commands to the client port of a node: for the members of a group, which ask each other, and for the tools beside the server. It has no pool and
-// no RESP3.
+// Package client sends commands to the client port of a node. Members of a group use it to query each other, and so do the command-line tools. It has no connection pool and no RESP3.
 package client
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// Limits of what a node may answer.
+// Limits on replies.
 const (
 	textMax  = 64 << 20    // bytes of one string
 	listMax  = 1 << 16     // elements of one array
@@ -26,9 +25,9 @@ const (
 	lineMax  = 1 << 20     // bytes of a line: a status, an error or a length
 	replyMax = 2 * textMax // bytes of a whole reply in memory
 
-	elementBytes = 64 // what a Reply takes beside its text
+	elementBytes = 64 // size of a Reply without its text
 
-	pieceMax = 1 << 20 // bytes that are allocated for a string before any of it has arrived
+	preallocMax = 1 << 20 // bytes that are allocated for a string before any of it has arrived
 )
 
 // Remote is a running node.
@@ -38,15 +37,15 @@ type Remote struct {
 	TLS            *tls.Config // nil: plain
 }
 
-// Conn is a connection to a node. One goroutine uses it.
+// Conn is a connection to a node. It is not safe for concurrent use.
 type Conn struct {
-	net  net.Conn
-	in   *bufio.Reader
-	name string // what errors call the node; "" leaves errors as they are
-	most int    // bytes that a reply may take; 0 is replyMax
-	room int    // of which the present reply has left so many
+	net       net.Conn
+	in        *bufio.Reader
+	name      string // prefix for errors; "" for none
+	replyMax  int    // bytes per reply; 0 selects the default
+	remaining int    // bytes that the current reply may still use
 
-	longest int // bytes that one string may have; 0 is textMax
+	stringMax int // bytes per string; 0 selects textMax
 }
 
 // Reply is a reply of a node. Text is set for all replies except arrays and null.
@@ -54,20 +53,20 @@ type Reply struct {
 	Text   string
 	List   []Reply
 	Null   bool
-	Failed bool // an element of an array that is an error
+	Failed bool // set for an error reply inside an array
 }
 
 // ErrReply is returned if the other side does not speak Redis' protocol, or if its reply exceeds a limit.
 var ErrReply = errors.New("the reply is not in Redis' protocol")
 
-// ErrLong is the ErrReply of a reply that has more bytes than Allow has named.
+// ErrLong is the ErrReply for a reply that exceeds the limit set by SetReplyLimit.
 var ErrLong = fmt.Errorf("%w, or too long", ErrReply)
 
-// Dial connects and authenticates, each within the time given.
-func Dial(to Remote, within time.Duration) (*Conn, error) {
+// Dial connects and authenticates. The timeout applies to each step.
+func Dial(to Remote, timeout time.Duration) (*Conn, error) {
 	var conn net.Conn
 	var err error
-	dialer := &net.Dialer{Timeout: within}
+	dialer := &net.Dialer{Timeout: timeout}
 	switch {
 	case strings.HasPrefix(to.Address, "/"):
 		conn, err = dialer.Dial("unix", to.Address)
@@ -85,36 +84,36 @@ func Dial(to Remote, within time.Duration) (*Conn, error) {
 		if to.User != "" {
 			args = []string{"AUTH", to.User, to.Password}
 		}
-		if _, err := c.Do(within, args...); err != nil {
+		if _, err := c.Do(timeout, args...); err != nil {
 			return nil, errors.Join(err, conn.Close())
 		}
 	}
 	return c, nil
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *Conn) Close() error { return c.net.Close() }
 
-// Over returns a connection that was made elsewhere. Its errors do not name the node.
-func Over(conn net.Conn) *Conn { return &Conn{net: conn, in: bufio.NewReaderSize(conn, 32<<10)} }
+// NewConn wraps an existing connection. Its errors do not name the node.
+func NewConn(conn net.Conn) *Conn { return &Conn{net: conn, in: bufio.NewReaderSize(conn, 32<<10)} }
 
-// Allow lets replies take so many bytes, even in one string.
-func (c *Conn) Allow(bytes int) { c.most, c.longest = bytes, bytes }
+// SetReplyLimit sets the maximum size of a reply, and of a single string in it.
+func (c *Conn) SetReplyLimit(bytes int) { c.replyMax, c.stringMax = bytes, bytes }
 
 // Refusal is an error reply.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
-// Refused reports whether an error is a reply of the node. Any other one ends the connection.
+// Refused reports whether err is an error reply. Any other error leaves the connection unusable.
 func Refused(err error) bool {
 	var r Refusal
 	return errors.As(err, &r)
 }
 
-// Do sends a command and returns its reply. An error reply is returned as an error with the same text, behind the node's address.
-func (c *Conn) Do(within time.Duration, args ...string) (Reply, error) {
-	if err := c.net.SetDeadline(time.Now().Add(within)); err != nil {
+// Do sends a command and returns its reply. An error reply is returned as an error with the same text, prefixed with the node's address.
+func (c *Conn) Do(timeout time.Duration, args ...string) (Reply, error) {
+	if err := c.net.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return Reply{}, err
 	}
 	b := resp.AppendHeader(nil, '*', len(args))
@@ -133,7 +132,7 @@ func (c *Conn) Do(within time.Duration, args ...string) (Reply, error) {
 
 // Receive returns the next reply to commands that were written to the connection by other means than Do. An error reply is returned as a Refusal.
 func (c *Conn) Receive() (Reply, error) {
-	c.room = cmp.Or(c.most, replyMax)
+	c.remaining = cmp.Or(c.replyMax, replyMax)
 	r, err := c.read(0)
 	if err == nil && r.Failed {
 		return Reply{}, Refusal(r.Text)
@@ -162,10 +161,10 @@ func (c *Conn) read(depth int) (Reply, error) {
 		return Reply{}, ErrReply
 	case n < 0:
 		return Reply{Null: true}, nil
-	case line[0] == '$' && n <= min(cmp.Or(c.longest, textMax), c.room):
-		c.room -= n
+	case line[0] == '$' && n <= min(cmp.Or(c.stringMax, textMax), c.remaining):
+		c.remaining -= n
 		return c.readText(n)
-	case line[0] == '$' && c.longest > 0:
+	case line[0] == '$' && c.stringMax > 0:
 		return Reply{}, ErrLong
 	case line[0] != '*' || n > listMax:
 		return Reply{}, ErrReply
@@ -181,12 +180,12 @@ func (c *Conn) read(depth int) (Reply, error) {
 	return r, nil
 }
 
-// readLine reads the line with which a value begins, and counts the value.
+// readLine reads the first line of a value, and counts the value toward the reply limit.
 func (c *Conn) readLine() (string, error) {
 	var line strings.Builder
-	for c.room -= elementBytes; ; {
+	for c.remaining -= elementBytes; ; {
 		piece, err := c.in.ReadSlice('\n')
-		if c.room -= len(piece); c.room < 0 || line.Len()+len(piece) > lineMax {
+		if c.remaining -= len(piece); c.remaining < 0 || line.Len()+len(piece) > lineMax {
 			return "", ErrReply
 		}
 		line.Write(piece)
@@ -196,17 +195,17 @@ func (c *Conn) readLine() (string, error) {
 	}
 }
 
-// readText reads a string of n bytes. Memory for a long one is allocated as its bytes arrive, since a stranger could announce any length.
+// readText reads a string of n bytes. Memory for a long one is allocated as its bytes arrive, because the peer could announce any length.
 func (c *Conn) readText(n int) (Reply, error) {
 	var b bytes.Buffer
-	b.Grow(min(n, pieceMax) + bytes.MinRead)
+	b.Grow(min(n, preallocMax) + bytes.MinRead)
 	if _, err := io.CopyN(&b, c.in, int64(n+len("\r\n"))); err != nil {
 		return Reply{}, err
 	}
 	return Reply{Text: string(b.Bytes()[:n])}, nil
 }
 
-// Pairs reads an array of names and values in turn.
+// Pairs converts an array of alternating names and values to a map.
 func (r Reply) Pairs() map[string]string {
 	m := make(map[string]string, len(r.List)/2)
 	for i := 0; i+1 < len(r.List); i += 2 {

@@ -15,11 +15,11 @@ func sending(b []byte) *Conn {
 		_, _ = far.Write(b)
 		far.Close()
 	}()
-	return Over(near)
+	return NewConn(near)
 }
 
 func TestReceive(t *testing.T) {
-	long := strings.Repeat("x", pieceMax+1)
+	long := strings.Repeat("x", preallocMax+1)
 	for _, c := range []struct {
 		wire, want string
 		err        error

@@ -12,9 +12,9 @@ import (
 // Target is a database of another server, to which keys are moved.
 type Target struct {
 	Address        string
-	User, Password string // Password alone is the default user's; none is no AUTH
+	User, Password string // without User, the default user; without either, no AUTH is sent
 	DB             int64
-	Within         time.Duration // in which each piece has to leave or arrive, however long all of them take
+	Timeout        time.Duration // for each read or write, not for the whole transfer
 }
 
 // Mover restores keys at a Target. Its caller receives the replies, one for each key.
@@ -24,19 +24,19 @@ type Mover struct {
 }
 
 const (
-	pieceBytes = 64 << 10 // that have to leave within the time
+	pieceBytes = 64 << 10 // must be written within one timeout
 	statusMax  = 64 << 10 // bytes of a reply: a target answers OK or an error
 )
 
 // Move connects to a target.
 func Move(to Target) (*Mover, error) {
-	conn, err := net.DialTimeout("tcp", to.Address, to.Within)
+	conn, err := net.DialTimeout("tcp", to.Address, to.Timeout)
 	if err != nil {
 		return nil, err
 	}
-	patient := &patientConn{conn, to.Within}
-	m := &Mover{Over(patient), bufio.NewWriterSize(patient, pieceBytes)}
-	m.most = statusMax
+	timed := &deadlineConn{conn, to.Timeout}
+	m := &Mover{NewConn(timed), bufio.NewWriterSize(timed, pieceBytes)}
+	m.replyMax = statusMax
 	first := [][]string{{"SELECT", strconv.FormatInt(to.DB, 10)}}
 	switch {
 	case to.User != "":
@@ -45,7 +45,7 @@ func Move(to Target) (*Mover, error) {
 		first = append([][]string{{"AUTH", to.Password}}, first...)
 	}
 	for _, args := range first {
-		if _, err := m.Do(to.Within, args...); err != nil {
+		if _, err := m.Do(to.Timeout, args...); err != nil {
 			m.Close()
 			return nil, err
 		}
@@ -53,7 +53,7 @@ func Move(to Target) (*Mover, error) {
 	return m, nil
 }
 
-// Restore sends a key, as DUMP gives it. ttl is in milliseconds; 0 is for ever. Some of it may stay here until Flush.
+// Restore sends a key with its DUMP payload. ttl is in milliseconds; 0 means no expiry. Part of the command may stay buffered until Flush.
 func (m *Mover) Restore(key, payload []byte, ttl int64, replace bool) error {
 	args := [][]byte{[]byte("RESTORE"), key, strconv.AppendInt(nil, ttl, 10), payload}
 	if replace {
@@ -74,25 +74,25 @@ func (m *Mover) Restore(key, payload []byte, ttl int64, replace bool) error {
 	return err
 }
 
-// Flush sends what Restore has kept.
+// Flush sends what Restore has buffered.
 func (m *Mover) Flush() error { return m.out.Flush() }
 
-// patientConn waits for each piece as long as the timeout says, however long all of them take.
-type patientConn struct {
+// deadlineConn applies a timeout to each read and to each piece of a write, not to the whole transfer.
+type deadlineConn struct {
 	net.Conn
-	within time.Duration
+	timeout time.Duration
 }
 
-func (c *patientConn) Read(b []byte) (int, error) {
-	if err := c.SetReadDeadline(time.Now().Add(c.within)); err != nil {
+func (c *deadlineConn) Read(b []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(c.timeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(b)
 }
 
-func (c *patientConn) Write(b []byte) (n int, err error) {
+func (c *deadlineConn) Write(b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
-		if err = c.SetWriteDeadline(time.Now().Add(c.within)); err != nil {
+		if err = c.SetWriteDeadline(time.Now().Add(c.timeout)); err != nil {
 			return n, err
 		}
 		var wrote int

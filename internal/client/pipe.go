@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	pipeBytesMax = 16 << 20 // of commands that are not answered yet
-	pipeIdleMax  = time.Minute
+	pipeBytesMax    = 16 << 20 // of commands that are not answered yet
+	pipeIdleTimeout = time.Minute
 )
 
-// Pipe sends commands without waiting for the reply to each. One goroutine uses it.
+// Pipe sends commands without waiting for each reply. It is not safe for concurrent use.
 type Pipe struct {
 	c   *Conn
 	out *bufio.Writer
@@ -23,12 +23,12 @@ type Pipe struct {
 
 	mu       sync.Mutex
 	answered sync.Cond
-	waiting  []sent
+	waiting  []pendingCommand
 	bytes    int
 	err      error // of the first command that failed, or of the connection
 }
 
-type sent struct {
+type pendingCommand struct {
 	name  string
 	bytes int
 }
@@ -41,25 +41,25 @@ func (c *Conn) Pipe() *Pipe {
 	return p
 }
 
-// Send sends a command. Errors call it by name. The returned error may be that of an earlier command.
+// Send sends a command. name identifies it in errors. The returned error may belong to an earlier command.
 func (p *Pipe) Send(name string, args [][]byte) error {
 	p.buf = resp.AppendHeader(p.buf[:0], '*', len(args))
 	for _, a := range args {
 		p.buf = resp.AppendBulk(p.buf, a)
 	}
-	if err := p.room(len(p.buf)); err != nil {
+	if err := p.awaitCapacity(len(p.buf)); err != nil {
 		return err
 	}
 	p.mu.Lock()
-	p.waiting = append(p.waiting, sent{name, len(p.buf)})
+	p.waiting = append(p.waiting, pendingCommand{name, len(p.buf)})
 	p.bytes += len(p.buf)
 	p.mu.Unlock()
 	_, err := p.out.Write(p.buf)
 	return err
 }
 
-// room waits until a command of this size may be sent.
-func (p *Pipe) room(size int) error {
+// awaitCapacity waits until a command of this size may be sent.
+func (p *Pipe) awaitCapacity(size int) error {
 	p.mu.Lock()
 	full := p.err == nil && p.bytes > 0 && p.bytes+size > pipeBytesMax
 	p.mu.Unlock()
@@ -89,20 +89,20 @@ func (p *Pipe) Wait() error {
 	return p.err
 }
 
-// read takes the replies until the connection ends or a command fails.
+// read consumes replies until the connection is closed or a command fails.
 func (p *Pipe) read() {
 	for {
-		err := p.c.net.SetReadDeadline(time.Now().Add(pipeIdleMax))
+		err := p.c.net.SetReadDeadline(time.Now().Add(pipeIdleTimeout))
 		if err == nil {
 			_, err = p.c.Receive()
 		}
 		p.mu.Lock()
 		if len(p.waiting) == 0 {
 			if err == nil {
-				err = ErrReply // to what nobody asked
+				err = ErrReply // an unsolicited reply
 			}
-			var late interface{ Timeout() bool }
-			if errors.As(err, &late) && late.Timeout() {
+			var netErr interface{ Timeout() bool }
+			if errors.As(err, &netErr) && netErr.Timeout() {
 				p.mu.Unlock()
 				continue // nothing was sent for a while
 			}

@@ -1,4 +1,4 @@
-// Package datadir guards a data directory: the names in it, the process that uses it, and the format of the whole.
+// Package datadir manages a data directory: the names in it, its lock, and its format version.
 package datadir
 
 import (
@@ -16,37 +16,36 @@ import (
 // Names in a data directory.
 const (
 	Raft    = "raft" // the log
-	Data    = "data" // the state that it led to
+	Data    = "data" // the applied state
 	Members = "MEMBERS"
 	Ballast = "ballast"
 
 	// Unfinished exists while redoubt restore or recover works, and after one that was interrupted. Only these tools read it.
 	Unfinished = "UNFINISHED"
 
-	// Importing exists while a first start reads what redis-server left in the directory. A start that finds it begins anew.
+	// Importing exists while the first startup imports the files of redis-server. A startup that finds it restarts the import.
 	Importing = "IMPORTING"
 
-	// Damaged exists since a server found wrong bytes in the state. It describes them.
+	// Damaged exists once a server has found corruption in the state. It describes the corruption.
 	Damaged = "DAMAGED"
 
-	// LostAndFound belongs to the file system, where the directory is the root of a volume.
+	// LostAndFound belongs to the file system if the directory is the root of a volume.
 	LostAndFound = "lost+found"
 
 	lockName   = "LOCK"
 	formatName = "FORMAT"
 )
 
-// format of the directory as a whole. Numbers are never reused.
+// format is the format version of the directory as a whole. Numbers are never reused.
 const format = 1
 
-// A process that was just killed holds its files until its memory is freed. So a start right after `kill -9` waits a moment.
+// A process that was just killed holds its files until its memory is freed. So a startup right after `kill -9` waits a moment.
 const (
-	lockMax   = 5 * time.Second
-	lockEvery = 20 * time.Millisecond
+	lockTimeout = 5 * time.Second
+	lockEvery   = 20 * time.Millisecond
 )
 
-// Lock creates the directory if it is missing, and locks it for this process until the file is closed. It waits some seconds for a process that may
-// be ending. Its errors say what to do.
+// Lock creates the directory if it is missing, and locks it for this process until the file is closed. It waits a few seconds for a process that may be exiting. Its errors say what to do.
 func Lock(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot make the data directory: %w; name another with --dir", err)
@@ -56,7 +55,7 @@ func Lock(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("cannot write in the data directory: %w; check its owner and permissions, or name another with --dir", err)
 	}
 	for began := time.Now(); unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil; time.Sleep(lockEvery) {
-		if time.Since(began) < lockMax {
+		if time.Since(began) < lockTimeout {
 			continue
 		}
 		lock.Close()
@@ -65,14 +64,14 @@ func Lock(dir string) (*os.File, error) {
 	return lock, nil
 }
 
-// Held reports whether dir is still the locked directory: it was not removed or moved away, and no other one took its place.
-func Held(dir string, lock *os.File) bool {
-	there, err := os.Stat(filepath.Join(dir, lockName))
+// StillLocked reports whether dir is still the directory that was locked: it has not been removed, moved or replaced.
+func StillLocked(dir string, lock *os.File) bool {
+	current, err := os.Stat(filepath.Join(dir, lockName))
 	if err != nil {
-		return !errors.Is(err, os.ErrNotExist) // after another error the directory may well be there
+		return !errors.Is(err, os.ErrNotExist) // after any other error, the directory may still exist
 	}
 	own, err := lock.Stat()
-	return err != nil || os.SameFile(own, there)
+	return err != nil || os.SameFile(own, current)
 }
 
 // Check refuses a directory of a newer format, and one that a tool left half done. It writes the format into a new directory.
@@ -88,7 +87,7 @@ func CheckFormat(dir string) error {
 	file := filepath.Join(dir, formatName)
 	b, err := os.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {
-		return WriteWhole(file, fmt.Appendln(nil, format))
+		return WriteAtomic(file, fmt.Appendln(nil, format))
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read the data directory: %w; check its owner and permissions", err)
@@ -104,9 +103,9 @@ func CheckFormat(dir string) error {
 }
 
 // BeginImport marks the directory as incomplete until EndImport, since only a part of the imported data is stored there.
-func BeginImport(dir string) error { return WriteWhole(filepath.Join(dir, Importing), nil) }
+func BeginImport(dir string) error { return WriteAtomic(filepath.Join(dir, Importing), nil) }
 
-// EndImport notes that the import is whole.
+// EndImport marks the import as complete.
 func EndImport(dir string) error {
 	if err := os.Remove(filepath.Join(dir, Importing)); err != nil {
 		return err
@@ -114,14 +113,14 @@ func EndImport(dir string) error {
 	return Sync(dir)
 }
 
-// Holds tells whether there are data of a node. Those of an import that was interrupted do not count.
-func Holds(dir string) bool {
-	_, holds := os.Stat(filepath.Join(dir, Raft))
+// HasData reports whether dir contains the data of a node. The data of an interrupted import does not count.
+func HasData(dir string) bool {
+	_, raftErr := os.Stat(filepath.Join(dir, Raft))
 	_, importing := os.Stat(filepath.Join(dir, Importing))
-	return holds == nil && importing != nil
+	return raftErr == nil && importing != nil
 }
 
-// UndoImport removes what an interrupted import has stored. Nobody was served from it. Files that are not a node's stay.
+// UndoImport removes what an interrupted import has stored; no client was served from it. Files that do not belong to a node are left alone.
 func UndoImport(dir string) (undone bool, err error) {
 	if _, err := os.Stat(filepath.Join(dir, Importing)); errors.Is(err, os.ErrNotExist) {
 		return false, nil
@@ -136,13 +135,12 @@ func UndoImport(dir string) (undone bool, err error) {
 	return true, EndImport(dir)
 }
 
-// NoteDamage makes CheckDamage refuse the directory from now on, with the reason.
-func NoteDamage(dir, reason string) error {
-	return WriteWhole(filepath.Join(dir, Damaged), []byte(reason+"\n"))
+// MarkDamaged makes CheckDamage refuse the directory from now on, with the reason.
+func MarkDamaged(dir, reason string) error {
+	return WriteAtomic(filepath.Join(dir, Damaged), []byte(reason+"\n"))
 }
 
-// CheckDamage refuses a directory that was found damaged. Otherwise a server would serve from it until somebody reads the damaged part, end, and be
-// started again by its supervisor, over and over.
+// CheckDamage refuses a directory that was found damaged. Otherwise a server would serve from it until a client reads the damaged part, exit, and be restarted by its supervisor, over and over.
 func CheckDamage(dir string) error {
 	reason, err := os.ReadFile(filepath.Join(dir, Damaged))
 	if errors.Is(err, os.ErrNotExist) {
@@ -174,8 +172,8 @@ func Empty(dir string) (bool, error) {
 	return true, nil
 }
 
-// WriteWhole writes a file. After a crash it holds the new content or the old, never a part.
-func WriteWhole(file string, text []byte) error {
+// WriteAtomic writes a file. After a crash it has either the new or the old content, never a part.
+func WriteAtomic(file string, text []byte) error {
 	tmp := file + ".tmp"
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {

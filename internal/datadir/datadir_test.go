@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestLockAwaitsTheDying: a process that was killed holds the lock for a moment, and the next start waits for it.
-func TestLockAwaitsTheDying(t *testing.T) {
+// TestLockWaitsForKilledProcess: a process that was killed holds the lock for a moment, and the next start waits for it.
+func TestLockWaitsForKilledProcess(t *testing.T) {
 	dir := t.TempDir()
 	old, err := Lock(dir)
 	if err != nil {

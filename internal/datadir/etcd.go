@@ -10,7 +10,7 @@ func FindEtcd(dir string) (found []string) {
 	if holdsEtcd(filepath.Join(dir, "member")) || holdsEtcd(dir) {
 		found = append(found, dir)
 	}
-	entries, _ := os.ReadDir(dir) // the start reports a directory that cannot be read
+	entries, _ := os.ReadDir(dir) // startup reports an unreadable directory elsewhere
 	for _, e := range entries {
 		if sub := filepath.Join(dir, e.Name()); holdsEtcd(filepath.Join(sub, "member")) {
 			found = append(found, sub)

@@ -7,35 +7,34 @@ import (
 	"path/filepath"
 )
 
-const others = 0o077 // the permissions of everybody but the owner
+const nonOwnerBits = 0o077
 
-// Close takes away the permissions of everybody but the owner on a node's files in a data directory. An older version, a copy or an unpacked archive
-// may have left them open. The directory itself keeps its permissions, since it may hold other things.
-func Close(dir string) error {
+// RestrictPermissions removes group and world permissions from a node's files in a data directory. An older version, a copy or an unpacked archive may have left them set. The directory itself keeps its permissions, because it may contain other things.
+func RestrictPermissions(dir string) error {
 	var all error
 	for _, name := range []string{Raft, Data, Members, Ballast, Damaged, lockName, formatName} {
-		root, err := filepath.EvalSymlinks(filepath.Join(dir, name)) // either folder may be on a disk of its own
+		root, err := filepath.EvalSymlinks(filepath.Join(dir, name)) // either directory may be a link to another disk
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
 		if err == nil {
-			err = filepath.WalkDir(root, closeOne)
+			err = filepath.WalkDir(root, restrictOne)
 		}
 		all = errors.Join(all, err)
 	}
 	return all
 }
 
-func closeOne(path string, d fs.DirEntry, err error) error {
+func restrictOne(path string, d fs.DirEntry, err error) error {
 	if err != nil || d.Type()&fs.ModeSymlink != 0 {
 		return err
 	}
 	info, err := d.Info()
-	if errors.Is(err, os.ErrNotExist) || err == nil && info.Mode()&others == 0 {
+	if errors.Is(err, os.ErrNotExist) || err == nil && info.Mode()&nonOwnerBits == 0 {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return os.Chmod(path, info.Mode().Perm()&^others)
+	return os.Chmod(path, info.Mode().Perm()&^nonOwnerBits)
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestClose: files that an older version left open to others are closed, also behind a link, and nothing else is touched.
-func TestClose(t *testing.T) {
+// TestRestrictPermissions: files that an older version left accessible to others are restricted, even through a symlink, and nothing else is touched.
+func TestRestrictPermissions(t *testing.T) {
 	dir, disk := t.TempDir(), t.TempDir()
 	make := func(err error) {
 		t.Helper()
@@ -24,7 +24,7 @@ func TestClose(t *testing.T) {
 	for _, name := range []string{"FORMAT", "data/000001.sst", "raft/host/log", "foreign"} {
 		make(os.WriteFile(filepath.Join(dir, name), nil, 0o644))
 	}
-	make(Close(dir))
+	make(RestrictPermissions(dir))
 	for name, want := range map[string]fs.FileMode{".": 0o755, "foreign": 0o644, "FORMAT": 0o600, "data": 0o700, "data/000001.sst": 0o600, "raft": 0o700, "raft/host": 0o700, "raft/host/log": 0o600} {
 		info, err := os.Stat(filepath.Join(dir, name))
 		if err != nil || info.Mode().Perm() != want {

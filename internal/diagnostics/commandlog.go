@@ -19,30 +19,30 @@ const (
 
 // CommandLog keeps the commands that reached a threshold: of nanoseconds in the slow log, of bytes in the logs of large requests and replies.
 type CommandLog struct {
-	threshold atomic.Int64 // a negative threshold turns the log off
-	most      atomic.Int64 // maximum number of entries
+	threshold  atomic.Int64 // a negative threshold turns the log off
+	entriesMax atomic.Int64 // maximum number of entries
 
 	mu      sync.Mutex
 	entries []LoggedCommand // a ring once it is full: the newest entry is just before index first
 	first   int             // index of the oldest entry
-	next    int64           // ID of the next entry
+	nextID  int64           // ID of the next entry
 }
 
 // LoggedCommand is an entry of a CommandLog.
 type LoggedCommand struct {
-	ID     int64 // set by Note
-	At     time.Time
-	Cost   int64 // as it is shown: microseconds or bytes
-	Args   [][]byte
-	More   int    // arguments behind Args that the caller has not kept
-	Client string // address of the client
-	Name   string // connection name, as set with CLIENT SETNAME
+	ID          int64 // set by Record
+	At          time.Time
+	Cost        int64 // as it is shown: microseconds or bytes
+	Args        [][]byte
+	OmittedArgs int    // number of arguments after Args that the caller has dropped
+	Client      string // address of the client
+	Name        string // connection name, as set with CLIENT SETNAME
 }
 
 // Configure sets the threshold, and how many entries are kept. A negative threshold turns the log off.
-func (l *CommandLog) Configure(threshold, most int64) {
+func (l *CommandLog) Configure(threshold, limit int64) {
 	l.threshold.Store(threshold)
-	l.most.Store(most)
+	l.entriesMax.Store(limit)
 }
 
 // Wants reports whether a command of this many nanoseconds or bytes is to be logged.
@@ -51,9 +51,9 @@ func (l *CommandLog) Wants(n int64) bool {
 	return t >= 0 && n >= t
 }
 
-// KeepsWrites reports whether the server must keep a copy of each write's arguments until the write is applied. The slow log needs the copy, since
-// otherwise only the entry in the Raft log has the arguments. KeepsWrites is true if the threshold is so low that many writes may reach it.
-func (l *CommandLog) KeepsWrites() bool {
+// NeedsWriteArgs reports whether the server must keep a copy of each write's arguments until the write is applied. The slow log needs the copy, since
+// otherwise only the entry in the Raft log has the arguments. NeedsWriteArgs is true if the threshold is so low that many writes may reach it.
+func (l *CommandLog) NeedsWriteArgs() bool {
 	t := l.threshold.Load()
 	return t >= 0 && t < slowWritesBelow
 }
@@ -62,27 +62,26 @@ func (l *CommandLog) KeepsWrites() bool {
 // Otherwise the copies would cost more than they are worth, and the slow log shows only the name of a slow write's command.
 const slowWritesBelow = int64(time.Millisecond)
 
-// Note adds a command. It copies the arguments, so the caller may reuse them.
-func (l *CommandLog) Note(c LoggedCommand) {
-	c.Args = trimmed(c.Args, len(c.Args)+c.More)
+// Record adds a command. It copies the arguments, so the caller may reuse them.
+func (l *CommandLog) Record(c LoggedCommand) {
+	c.Args = trimmed(c.Args, len(c.Args)+c.OmittedArgs)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.ID = l.next
-	l.next++
-	most := int(l.most.Load())
-	l.fit(most)
+	c.ID = l.nextID
+	l.nextID++
+	limit := int(l.entriesMax.Load())
+	l.fit(limit)
 	switch {
-	case most == 0:
-	case len(l.entries) < most:
+	case limit == 0:
+	case len(l.entries) < limit:
 		l.entries = append(l.entries, c)
 	default:
 		l.entries[l.first] = c
-		l.first = (l.first + 1) % most
+		l.first = (l.first + 1) % limit
 	}
 }
 
-// fit drops the oldest entries beyond limit. Unless the ring has exactly limit entries, fit also moves the oldest entry to index 0, so that Note can
-// append.
+// fit drops the oldest entries beyond limit. Unless the ring has exactly limit entries, fit also moves the oldest entry to index 0, so that Record can append.
 func (l *CommandLog) fit(limit int) {
 	if len(l.entries) == limit || len(l.entries) < limit && l.first == 0 {
 		return
@@ -122,17 +121,17 @@ func (l *CommandLog) Reset() {
 
 // trimmed returns a copy of the first of n arguments, shortened to the limits of the slow log.
 func trimmed(args [][]byte, n int) [][]byte {
-	kept := make([][]byte, 0, min(n, slowArgsMax))
+	result := make([][]byte, 0, min(n, slowArgsMax))
 	for i, a := range args {
 		if n > slowArgsMax && i == slowArgsMax-1 {
-			kept = append(kept, fmt.Appendf(nil, "... (%d more arguments)", n-slowArgsMax+1))
+			result = append(result, fmt.Appendf(nil, "... (%d more arguments)", n-slowArgsMax+1))
 			break
 		}
 		if len(a) > ArgumentMax {
-			kept = append(kept, fmt.Appendf(nil, "%s... (%d more bytes)", a[:ArgumentMax], len(a)-ArgumentMax))
+			result = append(result, fmt.Appendf(nil, "%s... (%d more bytes)", a[:ArgumentMax], len(a)-ArgumentMax))
 			continue
 		}
-		kept = append(kept, append([]byte(nil), a...))
+		result = append(result, append([]byte(nil), a...))
 	}
-	return kept
+	return result
 }

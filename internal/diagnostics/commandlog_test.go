@@ -8,7 +8,7 @@ func TestCommandLogRing(t *testing.T) {
 	var model []int64
 	for step, limit := range []int64{3, 3, 3, 3, 5, 5, 5, 5, 5, 2, 2, 2, 0, 0, 1, 1, 4, 4, 4, 4, 4, 4} {
 		l.Configure(-1, limit)
-		l.Note(LoggedCommand{Cost: int64(step)})
+		l.Record(LoggedCommand{Cost: int64(step)})
 		model = append(model, int64(step))
 		model = model[max(0, len(model)-int(limit)):]
 		got := l.Newest(100)

@@ -6,16 +6,14 @@ import (
 	"slices"
 )
 
-// Limits of Heaviest.
+// Limits of HeavyHitters.
 const (
 	heaviestKeysMax  = 4096
-	heaviestKeyBytes = 1024 // a longer key counts as its beginning
+	heaviestKeyBytes = 1024 // longer keys are truncated
 )
 
-// Heaviest finds the keys with the highest sums in a stream of any length, in bounded memory. It is the summary of Misra and Gries: when it is full, all
-// keys lose the median of their credits, and those without credit are forgotten. So a sum is exact for a key that was never forgotten, and
-// otherwise lacks at most 2/heaviestKeysMax of all that was added. One goroutine may use it at a time.
-type Heaviest struct{ keys map[string]*Weight }
+// HeavyHitters finds the keys with the highest sums in a stream of any length, in bounded memory. It is the Misra-Gries summary: when it is full, the median credit is subtracted from all keys, and those without credit are evicted. So a sum is exact for a key that was never evicted, and otherwise too low by at most 2/heaviestKeysMax of the total. It is not safe for concurrent use.
+type HeavyHitters struct{ keys map[string]*Weight }
 
 // Weight is the sum of one key.
 type Weight struct {
@@ -25,11 +23,11 @@ type Weight struct {
 }
 
 // Add adds to the sum of a key.
-func (h *Heaviest) Add(key []byte, n int64) {
+func (h *HeavyHitters) Add(key []byte, n int64) {
 	key = key[:min(len(key), heaviestKeyBytes)]
 	w := h.keys[string(key)]
 	if w == nil {
-		h.makeRoom()
+		h.evictIfFull()
 		w = &Weight{Key: string(key)}
 		h.keys[w.Key] = w
 	}
@@ -37,7 +35,7 @@ func (h *Heaviest) Add(key []byte, n int64) {
 	w.credit += n
 }
 
-func (h *Heaviest) makeRoom() {
+func (h *HeavyHitters) evictIfFull() {
 	if h.keys == nil {
 		h.keys = map[string]*Weight{}
 	}
@@ -57,7 +55,7 @@ func (h *Heaviest) makeRoom() {
 }
 
 // Top returns up to count keys, the heaviest first.
-func (h *Heaviest) Top(count int) []*Weight {
+func (h *HeavyHitters) Top(count int) []*Weight {
 	list := slices.SortedFunc(maps.Values(h.keys), func(a, b *Weight) int { return cmp.Or(cmp.Compare(b.Sum, a.Sum), cmp.Compare(a.Key, b.Key)) })
 	return list[:min(count, len(list))]
 }

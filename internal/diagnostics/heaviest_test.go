@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestHeaviest holds the summary against exact sums. Some keys begin to be used only when it is full.
+// TestHeaviest compares the summary with exact sums. Some keys first appear when it is already full.
 func TestHeaviest(t *testing.T) {
-	var h Heaviest
+	var h HeavyHitters
 	rng, exact, all := rand.New(rand.NewPCG(1, 1)), map[string]int64{}, int64(0)
 	for i := range 100_000 {
 		key, n := strconv.Itoa(rng.IntN(1e6)), rng.Int64N(100)

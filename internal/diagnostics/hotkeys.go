@@ -24,43 +24,43 @@ const (
 type HotOptions struct {
 	By     [Metrics]bool
 	Count  int   // keys to show
-	Sample int64 // one in so many commands counts for its keys
+	Sample int64 // one in this many commands is attributed to its keys
 	Slots  []int // sorted; nil: all
 }
 
-// HotKeys is one search for the keys that cost most.
+// HotKeys is one tracking session that finds the most expensive keys.
 type HotKeys struct {
 	HotOptions
 
 	mu                     sync.Mutex
-	began, ended           moment // ended is zero while the search runs
+	began, stopped         cpuReading // stopped is zero while tracking is active
 	all, selected, sampled [Metrics]int64
-	keys                   [Metrics]Heaviest
+	keys                   [Metrics]HeavyHitters
 }
 
-// moment is a reading of the clock, and of the processor time of this process.
-type moment struct {
+// cpuReading is a reading of the clock and of this process's CPU time.
+type cpuReading struct {
 	at           time.Time
 	user, system time.Duration
 }
 
-func thisMoment() moment {
+func readCPU() cpuReading {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail with these arguments
-	return moment{time.Now(), time.Duration(u.Utime.Nano()), time.Duration(u.Stime.Nano())}
+	return cpuReading{time.Now(), time.Duration(u.Utime.Nano()), time.Duration(u.Stime.Nano())}
 }
 
-// StartHotKeys begins a search.
-func StartHotKeys(o HotOptions) *HotKeys { return &HotKeys{HotOptions: o, began: thisMoment()} }
+// StartHotKeys starts tracking.
+func StartHotKeys(o HotOptions) *HotKeys { return &HotKeys{HotOptions: o, began: readCPU()} }
 
-// Stop ends the search.
+// Stop stops tracking.
 func (h *HotKeys) Stop() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ended = thisMoment()
+	h.stopped = readCPU()
 }
 
-// Add counts what a command has cost. Its keys share the cost; they are at the positions at of args, and the first is in slot.
+// Add records the cost of a command and divides it among its keys. at has the positions of the keys in args, and slot is the slot of the first key.
 func (h *HotKeys) Add(m Metric, cost int64, slot int, args [][]byte, at []int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -88,9 +88,9 @@ func (h *HotKeys) Value(slots int) resp.Value {
 			pairs = append(pairs, resp.BulkString(name), v)
 		}
 	}
-	end, active := h.ended, int64(0)
+	end, active := h.stopped, int64(0)
 	if end.at.IsZero() {
-		end, active = thisMoment(), 1
+		end, active = readCPU(), 1
 	}
 	const micro = int64(time.Microsecond)
 	some := h.Slots != nil

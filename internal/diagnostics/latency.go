@@ -45,8 +45,8 @@ func (l *Latency) Wants(nanos int64) bool {
 	return t > 0 && nanos >= t
 }
 
-// Note adds a sample of an event. Of several samples within one second it keeps the highest.
-func (l *Latency) Note(event string, sample LatencySample) {
+// Record adds a sample of an event. Of several samples within one second it keeps the highest.
+func (l *Latency) Record(event string, sample LatencySample) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.events == nil {

@@ -20,13 +20,12 @@ type WrongPasswords struct {
 
 // attempts describes the failed logins from one host.
 type attempts struct {
-	told  int64 // when the last log line about the host was written, in monotonic nanoseconds
-	since int   // how many attempts failed after that line
+	lastLogged int64 // when the last log line about the host was written, in monotonic nanoseconds
+	unlogged   int   // how many attempts failed after that line
 }
 
-// Note logs a failed login. If the log had a line about the same host within the last minute, Note only counts the attempt, and the next line
-// includes it. now is in monotonic nanoseconds.
-func (w *WrongPasswords) Note(log *slog.Logger, from string, now int64) {
+// Record logs a failed login. If the same host was logged within the last minute, Record only counts the attempt, and the next line includes it. now is in monotonic nanoseconds.
+func (w *WrongPasswords) Record(log *slog.Logger, from string, now int64) {
 	host, _, err := net.SplitHostPort(from)
 	if err != nil {
 		host = from
@@ -34,14 +33,14 @@ func (w *WrongPasswords) Note(log *slog.Logger, from string, now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a, known := w.hosts[host]
-	a.since++
-	if known && now-a.told < int64(wrongPasswordEvery) {
+	a.unlogged++
+	if known && now-a.lastLogged < int64(wrongPasswordEvery) {
 		w.hosts[host] = a
 		return
 	}
 	if w.hosts == nil || len(w.hosts) >= wrongPasswordHosts {
 		w.hosts = map[string]attempts{}
 	}
-	w.hosts[host] = attempts{told: now}
-	log.Warn("A client gave a wrong user name or password", "from", from, "attempts", a.since)
+	w.hosts[host] = attempts{lastLogged: now}
+	log.Warn("A client gave a wrong user name or password", "from", from, "attempts", a.unlogged)
 }

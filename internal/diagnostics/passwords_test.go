@@ -16,7 +16,7 @@ func TestWrongPasswords(t *testing.T) {
 	try := func(from string, want string) {
 		t.Helper()
 		said.Reset()
-		w.Note(log, from, at)
+		w.Record(log, from, at)
 		if got := said.String(); want == "" && got != "" || !strings.Contains(got, want) {
 			t.Errorf("after an attempt of %s the log says %q, want %q", from, got, want)
 		}
@@ -29,7 +29,7 @@ func TestWrongPasswords(t *testing.T) {
 	try("10.0.0.1:5002", "from=10.0.0.1:5002 attempts=2")
 	try("10.0.0.1:5003", "")
 	for i := range 3 * wrongPasswordHosts {
-		w.Note(log, fmt.Sprintf("host%d:1", i), at)
+		w.Record(log, fmt.Sprintf("host%d:1", i), at)
 	}
 	if n := len(w.hosts); n > wrongPasswordHosts {
 		t.Errorf("%d hosts are kept, want at most %d", n, wrongPasswordHosts)

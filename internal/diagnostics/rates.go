@@ -25,8 +25,8 @@ type Traffic struct {
 // PerSecond is the average traffic per second. All but Commands are in bytes.
 type PerSecond struct{ Commands, Input, Output, FromMembers, ToMembers float64 }
 
-// Note adds a sample. The caller calls it once a second.
-func (r *Rates) Note(t Traffic) {
+// Record adds a sample. The caller calls it once a second.
+func (r *Rates) Record(t Traffic) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.samples[r.next] = t

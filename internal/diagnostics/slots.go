@@ -12,7 +12,7 @@ type SlotStats struct {
 	BySlot [slot.Count]struct{ Nanos, BytesIn, BytesOut atomic.Int64 }
 }
 
-// CountSlots begins or ends counting by slot.
+// CountSlots enables or disables counting by slot.
 func (s *Stats) CountSlots(on bool) {
 	if !on {
 		s.Slots.Store(nil)

@@ -27,7 +27,7 @@ type Stats struct {
 	ExpiredBefore       atomic.Uint64 // the state machine's count of expired keys at the last CONFIG RESETSTAT
 	EvictedBefore       atomic.Uint64 // the same for evicted keys
 	DroppedBefore       atomic.Uint64 // and for deleted collections
-	ReadsBefore         atomic.Int64  // Reads at that time; Reads itself never falls
+	ReadsBefore         atomic.Int64  // Reads at that time; Reads itself is never reset
 
 	ByCommand      []*CommandStats // sorted by name; fixed before clients are served
 	Slow           CommandLog

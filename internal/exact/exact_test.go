@@ -36,7 +36,7 @@ func slowExp(x *big.Float) *big.Float {
 	return v
 }
 
-// slowLog returns the logarithm of x by Newton's steps, each of which doubles the digits.
+// slowLog returns the logarithm of x by Newton's method. Each iteration doubles the number of correct digits.
 func slowLog(x float64) *big.Float {
 	v := number(math.Log(x))
 	for range 4 {
@@ -67,10 +67,10 @@ func pi() *big.Float {
 }
 
 // slowSine returns the sine of x, or the cosine.
-func slowSine(x *big.Float, cos bool, turn *big.Float) *big.Float {
+func slowSine(x *big.Float, cos bool, twoPi *big.Float) *big.Float {
 	v := zero().Set(x)
-	turns, _ := zero().Quo(v, turn).Int(nil)
-	v.Sub(v, zero().Mul(turn, zero().SetInt(turns)))
+	periods, _ := zero().Quo(v, twoPi).Int(nil)
+	v.Sub(v, zero().Mul(twoPi, zero().SetInt(periods)))
 	square := zero().Mul(v, v)
 	square.Neg(square)
 	first, n := v, 1
@@ -99,16 +99,16 @@ func spread(chance *rand.Rand, from, to int) float64 {
 
 func TestTrigonometryIsRoundedOnce(t *testing.T) {
 	chance := rand.New(rand.NewPCG(1, 2))
-	turn := zero().Mul(pi(), number(2))
+	twoPi := zero().Mul(pi(), number(2))
 	for i := range *cases {
 		x := spread(chance, -40, 4)
 		switch i % 4 {
-		case 1: // near a multiple of a quarter turn
+		case 1: // near a multiple of π/2
 			x = float64(chance.IntN(500)-2)*math.Pi/2 + math.Ldexp(chance.Float64()-0.5, -chance.IntN(50))
 		case 2:
 			x = spread(chance, 15, 1023)
 		}
-		sin, cos := slowSine(number(x), false, turn), slowSine(number(x), true, turn)
+		sin, cos := slowSine(number(x), false, twoPi), slowSine(number(x), true, twoPi)
 		if got, want := Sin(x), rounded(sin); got != want {
 			t.Errorf("Sin(%x) = %x, want %x", x, got, want)
 		}
@@ -175,8 +175,8 @@ func TestLogarithmsAreRoundedOnce(t *testing.T) {
 
 func TestArcsAreRoundedOnce(t *testing.T) {
 	chance := rand.New(rand.NewPCG(7, 8))
-	turn := zero().Mul(pi(), number(2))
-	sine := func(v *big.Float) *big.Float { return slowSine(v, false, turn) }
+	twoPi := zero().Mul(pi(), number(2))
+	sine := func(v *big.Float) *big.Float { return slowSine(v, false, twoPi) }
 	for i := range *cases {
 		x := chance.Float64()
 		switch i % 3 {
@@ -193,12 +193,12 @@ func TestArcsAreRoundedOnce(t *testing.T) {
 		}
 		between(t, "Asin", x, Asin(x), number(x), sine)
 		between(t, "Acos", x, Acos(x), number(-x), func(v *big.Float) *big.Float {
-			c := slowSine(v, true, turn)
+			c := slowSine(v, true, twoPi)
 			return c.Neg(c)
 		})
 		y := spread(chance, -30, 50)
 		between(t, "Atan", y, Atan(y), number(y), func(v *big.Float) *big.Float {
-			return zero().Quo(sine(v), slowSine(v, true, turn))
+			return zero().Quo(sine(v), slowSine(v, true, twoPi))
 		})
 		angle := Atan2(x, y)
 		if opposite := Atan2(-x, -y); x != 0 && math.Abs(math.Abs(angle-opposite)-math.Pi) > 1e-15 {
@@ -207,13 +207,13 @@ func TestArcsAreRoundedOnce(t *testing.T) {
 	}
 }
 
-// TestPow takes powers that are whole, broken, negative and large.
+// TestPow uses integer, fractional, negative and large exponents.
 func TestPow(t *testing.T) {
 	chance := rand.New(rand.NewPCG(9, 10))
 	for i := range *cases {
 		x, y := math.Abs(spread(chance, -30, 30)), spread(chance, -10, 5)
 		switch i % 4 {
-		case 0: // products of few bits, which lie in the middle of two numbers often
+		case 0: // products with few bits, which are often halfway between two floats
 			x, y = float64(1+chance.IntN(1<<19)), 3
 		case 1:
 			y = math.Trunc(y)

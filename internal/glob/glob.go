@@ -1,20 +1,16 @@
 // Package glob matches byte strings against the patterns of KEYS, SCAN, PSUBSCRIBE and CONFIG GET.
 //
-// The language is Redis': `*` any run of bytes, `?` one byte, `[a-z]` and `[^a-z]` one byte of a class, `\` takes the next
-// byte literally, any other byte stands for itself. Its odd corners are Redis' too, since patterns are written by people who
-// tried them there:
+// The syntax is that of Redis: `*` matches any run of bytes, `?` one byte, `[a-z]` and `[^a-z]` one byte of a class, `\` escapes the next byte, and any other byte matches itself. The edge cases also follow Redis, because users have tested their patterns there:
 //
 //	[abc      a class that is never closed ends with the pattern
 //	[         the empty class matches nothing; [^ matches any byte
 //	[z-a]     a range may be written backward
-//	[a-]b     the bytes after a dash belong to the range, so this is the unclosed class "a to ], or b"
-//	a\        a backslash with nothing behind it stands for itself
+//	[a-]b     the byte after a dash belongs to the range, so this is the unclosed class "a to ], or b"
+//	a\        a trailing backslash matches itself
 //
-// Redis tries every split of the string at every star, which a pattern like a*a*a*a*b makes exponential. Here only the last
-// star is ever reconsidered: whatever an earlier star could give up, the last one can swallow. So the work is at most
-// len(pattern) * len(s), and there is no recursion to bound.
+// Redis tries every split of the string at every star, which takes exponential time for a pattern like a*a*a*a*b. This package backtracks only to the last star, because that star can absorb whatever an earlier one could give up. So the work is at most len(pattern) * len(s), and there is no recursion.
 //
-// Bytes are unsigned. Redis compares C's plain chars, so its own answer for a range that crosses 0x80 depends on the processor.
+// Bytes are unsigned. Redis compares C's plain chars, so its result for a range that crosses 0x80 depends on the CPU.
 package glob
 
 import "bytes"
@@ -24,44 +20,42 @@ import "bytes"
 // As in Redis, only the single star matches the empty string; `**` needs a byte.
 func Match(pattern, s []byte) bool { return match(pattern, s, false, nil) }
 
-// MatchCounted is Match, and tells count about its steps while it works, so that count can end it by a panic. A step is one byte of the pattern
-// that is tried. Whether a request in the log succeeds depends on their number, so it never changes.
+// MatchCounted is Match, and reports its steps to count while it runs, so that count can abort it with a panic. A step is one attempt to match a byte of the pattern. The number of steps decides whether a request in the log succeeds, so it must never change.
 func MatchCounted(pattern, s []byte, count func(steps int)) bool {
-	t := tally{count: count}
+	t := stepCounter{count: count}
 	matches := match(pattern, s, false, &t)
 	count(t.steps)
 	return matches
 }
 
-// MatchBriefly is Match for callers that cannot refuse, such as the delivery of a message. It says no when it has taken far more steps than both
-// have bytes.
-func MatchBriefly(pattern, s []byte) bool {
-	return match(pattern, s, false, &tally{left: briefSteps + briefStepsOfByte*int64(len(pattern)+len(s))})
+// MatchBounded is Match for callers that cannot return an error, such as the delivery of a message. It returns false once it has taken far more steps than pattern and s have bytes.
+func MatchBounded(pattern, s []byte) bool {
+	return match(pattern, s, false, &stepCounter{left: boundedSteps + boundedStepsPerByte*int64(len(pattern)+len(s))})
 }
 
-// MatchWithin is Match within a number of steps, and returns how many are left. If that is below 0, the answer means nothing.
+// MatchWithin is Match with a budget of steps, and returns how many are left. If that is negative, matches is meaningless.
 func MatchWithin(pattern, s []byte, steps int64) (matches bool, left int64) {
-	t := tally{left: steps}
+	t := stepCounter{left: steps}
 	matches = match(pattern, s, false, &t)
 	return matches, t.left
 }
 
 const (
-	briefSteps       = 1 << 20
-	briefStepsOfByte = 8
+	boundedSteps        = 1 << 20
+	boundedStepsPerByte = 8
 
-	countEvery    = 1 << 16 // steps
-	skippedOfStep = 16      // bytes that the search for one byte passes in a step
+	countEvery          = 1 << 16 // steps
+	skippedBytesPerStep = 16      // when searching for a single byte
 )
 
-// tally gathers steps. A nil tally counts nothing.
-type tally struct {
+// stepCounter accumulates steps. A nil stepCounter counts nothing.
+type stepCounter struct {
 	steps int
 	count func(int) // if nil, the steps are taken from left
 	left  int64
 }
 
-func (t *tally) add(steps int) {
+func (t *stepCounter) add(steps int) {
 	if t == nil {
 		return
 	}
@@ -107,16 +101,15 @@ func LiteralPrefix(pattern []byte) (prefix []byte, exact bool) {
 	return prefix, true
 }
 
-// starsMax is the number of stars, runs counting once, behind which Redis gives up and says no: it bounds
-// the recursion there and the work here.
+// starsMax is the number of stars after which Redis gives up and reports no match. A run of stars counts once. It bounds the recursion in Redis and the work here.
 const starsMax = 1000
 
-func match(pattern, s []byte, fold bool, t *tally) bool {
+func match(pattern, s []byte, fold bool, t *stepCounter) bool {
 	if len(s) == 0 {
 		return len(pattern) == 0 || (len(pattern) == 1 && pattern[0] == '*')
 	}
 	var p, i int
-	star, mark := -1, 0 // the pattern behind the last star, and where in s it was last tried
+	star, mark := -1, 0 // the pattern position after the last star, and where in s it was last tried
 	stars := 0
 	for i < len(s) {
 		if p < len(pattern) && pattern[p] == '*' {
@@ -134,7 +127,7 @@ func match(pattern, s []byte, fold bool, t *tally) bool {
 			continue
 		}
 		if p < len(pattern) {
-			next, ok := one(pattern, p, s[i], fold)
+			next, ok := matchElement(pattern, p, s[i], fold)
 			if t.add(next - p); ok {
 				p, i = next, i+1
 				continue
@@ -150,7 +143,7 @@ func match(pattern, s []byte, fold bool, t *tally) bool {
 				skipped = len(s) - mark
 			}
 			mark += skipped
-			t.add(1 + skipped/skippedOfStep)
+			t.add(1 + skipped/skippedBytesPerStep)
 		}
 		p, i = star, mark
 	}
@@ -161,13 +154,13 @@ func match(pattern, s []byte, fold bool, t *tally) bool {
 	return p == len(pattern)
 }
 
-// one matches the element of pattern at p, which is not a star, against one byte, and returns the position behind the element.
-func one(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
+// matchElement matches the element of pattern at p, which is not a star, against one byte, and returns the position after the element.
+func matchElement(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
 	switch pattern[p] {
 	case '?':
 		return p + 1, true
 	case '[':
-		return class(pattern, p+1, b, fold)
+		return matchClass(pattern, p+1, b, fold)
 	case '\\':
 		if p+1 < len(pattern) {
 			p++
@@ -176,8 +169,8 @@ func one(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
 	return p + 1, pattern[p] == b || (fold && lower(pattern[p]) == lower(b))
 }
 
-// class matches b against the class whose first byte is at p and returns the position behind its closing bracket.
-func class(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
+// matchClass matches b against the class whose first byte is at p, and returns the position after its closing bracket.
+func matchClass(pattern []byte, p int, b byte, fold bool) (next int, ok bool) {
 	negated := p < len(pattern) && pattern[p] == '^'
 	if negated {
 		p++

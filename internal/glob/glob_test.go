@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
-// cases are the odd corners. TestLikeRedis asks a real server about each of them.
+// cases are the edge cases. TestLikeRedis checks each of them against a real server.
 var cases = []struct {
 	pattern, s string
 	want       bool
@@ -153,7 +153,7 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// naive tries every split at every star. It tells what matches; its cost is what Match avoids.
+// naive is the reference matcher. It tries every split at every star, which is the cost that Match avoids.
 func naive(pattern, s []byte, fold bool) bool {
 	if len(pattern) == 0 {
 		return len(s) == 0
@@ -249,7 +249,7 @@ func FuzzMatch(f *testing.F) {
 	})
 }
 
-// TestRandom is the fuzzer's law on short strings over the letters that matter, where chance meets every rule often.
+// TestRandom checks the fuzzer's property on short strings of the significant characters, so that every rule is exercised often.
 func TestRandom(t *testing.T) {
 	const letters = `ab*?[]^-\c`
 	rng := rand.New(rand.NewSource(1))
@@ -272,23 +272,23 @@ func TestRandom(t *testing.T) {
 // TestLikeRedis asks KEYS of a real server, with the table and with random patterns.
 func TestLikeRedis(t *testing.T) {
 	ask := redis(t)
-	type question struct{ pattern, s string }
-	var questions []question
+	type query struct{ pattern, s string }
+	var queries []query
 	for _, c := range cases {
-		questions = append(questions, question{c.pattern, c.s})
+		queries = append(queries, query{c.pattern, c.s})
 	}
 	rng := rand.New(rand.NewSource(2))
 	for range 3000 {
-		var q question
+		var q query
 		for range 1 + rng.Intn(7) {
 			q.pattern += string(`ab*?[]^-\c`[rng.Intn(10)])
 		}
 		for range rng.Intn(5) {
 			q.s += string(`abc]-\`[rng.Intn(6)])
 		}
-		questions = append(questions, q)
+		queries = append(queries, q)
 	}
-	for _, q := range questions {
+	for _, q := range queries {
 		ask("FLUSHALL")
 		ask("SET", q.s, "x")
 		want := ask("KEYS", q.pattern) == "*1"

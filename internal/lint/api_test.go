@@ -17,8 +17,7 @@ var importable = []string{"acl", "backup", "conf", "lease", "rdb", "resp", "serv
 // apiFile lists what they export, one name a line with its type.
 const apiFile = "api.txt"
 
-// TestAPI compares the exported names of the importable packages with the list. A line may never go from it. A new name needs a line, so that nothing is
-// promised by accident: the test prints the lines that are missing.
+// TestAPI compares the exported names of the importable packages with the list. A line may never be removed. A new name needs a line, so that nothing becomes public by accident: the test prints the missing lines.
 func TestAPI(t *testing.T) {
 	text, err := os.ReadFile(apiFile)
 	if err != nil {

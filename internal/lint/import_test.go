@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// mayImport is the direction in which knowledge flows: which packages of this project each folder may import, outside of its tests. A folder may
-// also import what lies below it. A new edge is a decision about the design, and needs a line in docs/architecture.md.
+// mayImport lists the packages of this project that each folder may import, outside of its tests. A folder may also import its subfolders. A new edge is a design decision, and needs a line in docs/architecture.md.
 var mayImport = map[string]string{
 	"resp":         "",
 	"resp/words":   "",
@@ -48,13 +47,13 @@ var mayImport = map[string]string{
 	"command": "txn shards/slot keyspace keyspace/geo script script/lua acl resp mvcc internal/glob",
 	"sm":      "shards/slot command keyspace mvcc lease acl resp",
 
-	// Raft knows entries as bytes only.
+	// Raft treats entries as opaque bytes.
 	"replica":                   "",
 	"replica/aio":               "",
 	"replica/internal/raftlog":  "replica/aio",
 	"replica/internal/raftwire": "",
 
-	// The parts of a node that know no connection.
+	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards": "commit members sm command keyspace mvcc conf resp resp/words internal/client",
@@ -107,17 +106,17 @@ var mayImport = map[string]string{
 	// The client of the tutorial, in a module of its own.
 	"examples/go": "",
 
-	// Rigs for the tests of packages.
+	// Fixtures for package tests.
 	"test/corpus":    "command keyspace mvcc resp resp/words",
 	"test/redistest": "script/lua",
 	"test/release":   "resp/words",
 	"test/talk":      "conf test/corpus test/process test/wire",
 }
 
-// blackBoxes know the server by its command line and its protocol only: what lies in these folders may import the packages named here.
+// blackBoxes use the server only through its command line and its protocol. Code in these folders may import the listed packages.
 var blackBoxes = map[string][]string{
 	"test":  {"test/corpus", "test/certs", "test/process", "test/wire"},
-	"bench": {"bench/load", "test/process", "test/wire", "clients/uring"}, // system calls, of which its clients make many
+	"bench": {"bench/load", "test/process", "test/wire", "clients/uring"}, // batches the many system calls of its clients
 }
 
 // allowed returns what a folder may import.
@@ -158,8 +157,8 @@ var core = []string{"mvcc", "lease", "keyspace", "script", "txn", "command", "sm
 // impureImports are what the core may not even import.
 var impureImports = []string{"math/rand", "math/rand/v2", "crypto/rand", "net"}
 
-// beside are the files of the core that may start a goroutine, and why nobody can see it in the log, on disk or in a reply.
-var beside = map[string]string{}
+// goroutinesAllowed lists the files of the core that may start a goroutine, each with the reason why that cannot affect the log, the disk or a reply.
+var goroutinesAllowed = map[string]string{}
 
 func TestCoreIsPure(t *testing.T) {
 	for _, s := range sources(t) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-const scriptsDir = "script" // runs scripts, equally on every replica
+const scriptsDir = "script" // runs scripts, identically on every replica
 
 // mapNames collects the names that a file gives to maps: variables, parameters and fields.
 func mapNames(s *source, names map[string]bool) {
@@ -46,8 +46,7 @@ func mapNames(s *source, names map[string]bool) {
 	})
 }
 
-// disordered returns the places where a file walks over a map with one of these names, or sorts by package sort, whose order of equal elements
-// may change with Go.
+// disordered returns the positions where a file iterates over a map with one of these names, or uses package sort, whose order of equal elements may change between Go versions.
 func disordered(s *source, names map[string]bool) (wrong []string) {
 	for _, spec := range s.Imports {
 		if name, _ := strconv.Unquote(spec.Path.Value); name == "sort" || name == "maps" {

@@ -14,7 +14,7 @@ func impure(t *testing.T, s *source) {
 		case selects(n, "os", "Getenv", "LookupEnv", "Environ", "Hostname"):
 			t.Errorf("%s: the core reads its environment", s.at(n))
 		}
-		if _, ok := n.(*ast.GoStmt); ok && beside[s.name] == "" {
+		if _, ok := n.(*ast.GoStmt); ok && goroutinesAllowed[s.name] == "" {
 			t.Errorf("%s: the core starts a goroutine", s.at(n))
 		}
 		return true

@@ -9,19 +9,18 @@ import (
 	"testing"
 )
 
-// The place of the list of semantics versions, its ends, and the calls of the core that ask for a version.
+// The file with the list of semantics versions, its first and last entries, and the calls with which the core checks for a version.
 const (
 	semanticsFile   = "keyspace/semantics.go"
 	semanticsPrefix = "Semantics"
 	semanticsFirst  = "SemanticsFirst"
 	semanticsNewest = "SemanticsNewest"
 	semanticsAsk    = "Since"
-	semanticsNeeds  = "Needs"
+	semanticsNeeds  = "SemanticsMin"
 	semanticsPut    = "PutInForce"
 )
 
-// semanticsRules checks the questions for semantics versions. A question names a version of the list, but not the first, which is always in
-// force. A version says what it changed, and there is a question for it. Only the state machine puts a version in force.
+// semanticsRules validates the checks for semantics versions. A check names a listed version, but not the first, which is always in force. Each version documents what it changed, and is checked somewhere. Only the state machine puts a version in force.
 type semanticsRules struct {
 	listed []string
 	used   map[string]bool
@@ -53,8 +52,8 @@ func (r *semanticsRules) list(s *source) (wrong []string) {
 	return wrong
 }
 
-// look returns what is wrong with the questions of a file of the core.
-func (r *semanticsRules) look(s *source) (wrong []string) {
+// checkFile returns what is wrong with the version checks in a file of the core.
+func (r *semanticsRules) checkFile(s *source) (wrong []string) {
 	named := func(e ast.Expr) {
 		if sel, ok := e.(*ast.SelectorExpr); ok {
 			e = sel.Sel
@@ -115,7 +114,7 @@ func TestSemanticsAreGated(t *testing.T) {
 			files = append(files, s)
 		}
 	}
-	for _, w := range r.judge(files) {
+	for _, w := range r.check(files) {
 		t.Error(w)
 	}
 	if len(r.listed) == 0 {
@@ -123,11 +122,11 @@ func TestSemanticsAreGated(t *testing.T) {
 	}
 }
 
-// judge reads the list first, and then checks the other files.
-func (r *semanticsRules) judge(files []*source) (wrong []string) {
+// check reads the list first, and then checks the other files.
+func (r *semanticsRules) check(files []*source) (wrong []string) {
 	wrong = r.list(files[0])
 	for _, s := range files[1:] {
-		wrong = append(wrong, r.look(s)...)
+		wrong = append(wrong, r.checkFile(s)...)
 	}
 	return append(wrong, r.unused()...)
 }
@@ -138,19 +137,19 @@ func TestSemanticsRules(t *testing.T) {
 	const asked = "func f() { c.Tx.Since(keyspace.SemanticsOfTries) }\n"
 	for _, c := range []struct{ list, code, wrong string }{
 		{list, asked, ""},
-		{list, "var s = Spec{Name: \"X\", Needs: keyspace.SemanticsOfTries}\n", ""},
+		{list, "var s = Spec{Name: \"X\", SemanticsMin: keyspace.SemanticsOfTries}\n", ""},
 		{list, asked + "func g() { c.Tx.Since(2) }\n", "a gate names a version"},
 		{list, asked + "func g() { v.Since(keyspace.SemanticsNewest) }\n", "a gate names a version"},
 		{list, asked + "func g() { v.Since(keyspace.SemanticsFirst) }\n", "a gate names a version"},
 		{list, asked + "func g() { v.Since(keyspace.Semantics(n)) }\n", "a gate names a version"},
-		{list, asked + "var s = Spec{Needs: 2}\n", "a gate names a version"},
+		{list, asked + "var s = Spec{SemanticsMin: 2}\n", "a gate names a version"},
 		{list, asked + "func g() { space.PutInForce(2) }\n", "only the state machine"},
 		{list, "", "nobody asks for SemanticsOfTries"},
 		{strings.Replace(list, " // tries are counted", "", 1), asked, "does not say what it changed"},
 		{strings.Replace(list, "SemanticsOfTries", "SemanticsOfTries Semantics = 7", 1), asked, "has a number of its own"},
 	} {
 		r := semanticsRules{used: map[string]bool{}}
-		got := strings.Join(r.judge([]*source{snippet(t, semanticsFile, c.list), snippet(t, "command/x.go", c.code)}), "\n")
+		got := strings.Join(r.check([]*source{snippet(t, semanticsFile, c.list), snippet(t, "command/x.go", c.code)}), "\n")
 		if (got == "") != (c.wrong == "") || !strings.Contains(got, c.wrong) {
 			t.Errorf("%s%s: %q, want %q", c.list, c.code, got, c.wrong)
 		}

@@ -29,7 +29,7 @@ type source struct {
 	fset *token.FileSet
 }
 
-// at returns the place of a node in the form of compiler errors.
+// at returns the position of a node in the format of compiler errors.
 func (s *source) at(n ast.Node) string {
 	p := s.fset.Position(n.Pos())
 	return s.name + ":" + strconv.Itoa(p.Line)

@@ -1,9 +1,8 @@
-// Package malloc is the allocator of C, from which Pebble takes its memtables and the blocks of its cache when it is built with
-// cgo. Without cgo both are objects of Go's heap, and there is nothing here.
+// Package malloc controls the C allocator, from which Pebble gets its memtables and cache blocks when it is built with cgo. Without cgo both are on the Go heap, and this package does nothing.
 package malloc
 
-// Stats are bytes that C's allocator has from the system.
+// Stats counts the bytes that the C allocator has obtained from the system.
 type Stats struct {
-	Used int64 // by those who allocated
-	Free int64 // kept for others
+	Used int64 // currently allocated
+	Free int64 // retained for future allocations
 }

@@ -33,16 +33,15 @@ static void stats(int64_t *used, int64_t *free) {
 */
 import "C"
 
-// mapMin is the size in bytes from which an allocation is a mapping of its own, which goes back to the system when it is freed.
+// mmapThreshold is the size in bytes from which an allocation gets its own mapping, which is returned to the system when it is freed.
 //
-// By default glibc raises that limit to the largest mapping that was ever freed, up to 32 MiB. Memtables are freed by several threads, and each
-// thread's arena would keep the room of one: 146 MiB after a load of a million hashes.
+// By default glibc raises the threshold to the largest mapping that was ever freed, up to 32 MiB. Several threads free memtables, so each thread's arena would retain the space of one: 146 MiB after loading a million hashes.
 const mapMin = 1 << 20
 
-// GiveBack makes large allocations go back to the system when they are freed. Call it at the start of the program.
-func GiveBack() { C.map_from(mapMin) }
+// SetMmapThreshold makes large allocations return to the system when they are freed. Call it at startup.
+func SetMmapThreshold() { C.map_from(mapMin) }
 
-// Trim gives free whole pages back to the system. Other threads cannot allocate meanwhile.
+// Trim returns free pages to the system. Other threads cannot allocate in the meantime.
 func Trim() { C.trim() }
 
 // InUse returns the allocated bytes, or zero if the allocator does not count them.

@@ -2,11 +2,11 @@
 
 package malloc
 
-// GiveBack does nothing: this allocator has no such setting.
-func GiveBack() {}
+// SetMmapThreshold does nothing: this allocator has no such setting.
+func SetMmapThreshold() {}
 
 // Trim does nothing.
 func Trim() {}
 
-// InUse is not known.
+// InUse returns zero, because the usage is unknown.
 func InUse() Stats { return Stats{} }

@@ -4,7 +4,7 @@ import "testing"
 
 // TestTrim: Trim may be called at any time. The allocator decides how much it gives back.
 func TestTrim(t *testing.T) {
-	GiveBack()
+	SetMmapThreshold()
 	before := InUse()
 	Trim()
 	after := InUse()

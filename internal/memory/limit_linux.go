@@ -20,17 +20,17 @@ func OfMachine() int64 {
 }
 
 // ofContainer returns how many bytes of memory the container or the service may use, or 0 if there is no limit or it cannot be read.
-func ofContainer() int64 { return ofGroups(os.DirFS("/")) }
+func ofContainer() int64 { return ofCgroups(os.DirFS("/")) }
 
-// ofGroups returns the lowest limit of this process' control group and of the groups above it. A service has its limit in a group such as
+// ofCgroups returns the lowest limit of this process' control group and of the groups above it. A service has its limit in a group such as
 // system.slice/redoubt.service, while a container sees its own group as the topmost. system is the root of the file system.
-func ofGroups(system fs.FS) (least int64) {
+func ofCgroups(system fs.FS) (lowest int64) {
 	climb := func(root, group, file string) {
 		for group = path.Clean("/" + group); ; group = path.Dir(group) {
 			b, _ := fs.ReadFile(system, path.Join(root, group, file))
 			limit, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64) // no file and "max" give 0
-			if limit > 0 && (least == 0 || limit < least) {
-				least = limit
+			if limit > 0 && (lowest == 0 || limit < lowest) {
+				lowest = limit
 			}
 			if group == "/" {
 				return
@@ -48,7 +48,7 @@ func ofGroups(system fs.FS) (least int64) {
 	}
 	climb("sys/fs/cgroup", groups[""], "memory.max")
 	climb("sys/fs/cgroup/memory", groups["memory"], "memory.limit_in_bytes")
-	return least
+	return lowest
 }
 
 // Resident returns how many bytes of this process are resident in memory, and how many of these belong to mapped files, mostly to the program itself. Both

@@ -23,7 +23,7 @@ func TestLimitOfGroups(t *testing.T) {
 			name, text, _ := strings.Cut(file, "=")
 			system["sys/fs/cgroup/"+name] = &fstest.MapFile{Data: []byte(text + "\n")}
 		}
-		if got := ofGroups(system); got != c.want {
+		if got := ofCgroups(system); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}

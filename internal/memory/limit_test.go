@@ -22,7 +22,7 @@ func TestGaps(t *testing.T) {
 	}
 	BoundHeap()
 	object := make([]byte, 2*gaps)
-	Gaps(object, gaps)
+	MarkUntouched(object, gaps)
 	runtime.GC()
 	if got := debug.SetMemoryLimit(-1); got != bound+gaps {
 		t.Errorf("the limit is %d while the object lives, want %d", got, bound+gaps)

@@ -1,4 +1,4 @@
-// Package pool runs work that is too slow for an event loop. Each piece of work has a goroutine of its own, which ends with it.
+// Package pool runs work that is too slow for an event loop. Each task has its own goroutine, which exits with it.
 package pool
 
 import (
@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// poolSize bounds the goroutines that read the disk or walk many keys for sessions.
+// poolSize limits the goroutines that read the disk or scan many keys for sessions.
 const poolSize = 16
 
-// longTime is far more than a read of the disk takes.
-const longTime = 10 * time.Millisecond
+// longWorkThreshold is far longer than a disk read takes.
+const longWorkThreshold = 10 * time.Millisecond
 
-// Pool runs work that is too slow for an event loop. If all slots are taken, the goroutine of the work waits for one, and not the loop.
+// Pool runs work that is too slow for an event loop. If all slots are taken, the task's goroutine waits for one, so the loop does not.
 type Pool struct {
-	slots chan struct{}
-	Heavy func(begins bool) // is called at the beginning and the end of work that takes a processor for long
-	Long  func(begins bool) // is called in addition for work that has taken longTime, and at its end; may be nil
+	slots       chan struct{}
+	OnHeavyWork func(begins bool) // called at the start and the end of work that may occupy a CPU for long
+	OnLongWork  func(begins bool) // also called when work reaches longWorkThreshold, and at its end; may be nil
 }
 
 // New returns an empty pool. heavy may be nil.
@@ -24,51 +24,51 @@ func New(heavy func(begins bool)) *Pool {
 	if heavy == nil {
 		heavy = func(bool) {}
 	}
-	return &Pool{slots: make(chan struct{}, poolSize), Heavy: heavy}
+	return &Pool{slots: make(chan struct{}, poolSize), OnHeavyWork: heavy}
 }
 
 // Run returns at once, and runs fn on a goroutine of its own when a slot is free.
 func (p *Pool) Run(fn func()) {
 	go func() {
 		p.slots <- struct{}{}
-		p.Heavy(true)
+		p.OnHeavyWork(true)
 		defer func() {
-			p.Heavy(false)
+			p.OnHeavyWork(false)
 			<-p.slots
 		}()
-		if p.Long != nil {
-			defer p.watch()()
+		if p.OnLongWork != nil {
+			defer p.watchDuration()()
 		}
 		fn()
 	}()
 }
 
-// watch tells Long if work takes long. It returns the function for the end of that work.
-func (p *Pool) watch() (end func()) {
-	told := make(chan struct{})
-	timer := time.AfterFunc(longTime, func() {
-		p.Long(true)
-		close(told)
+// watchDuration calls OnLongWork if a task takes long. The caller must call end when the task is done.
+func (p *Pool) watchDuration() (end func()) {
+	notified := make(chan struct{})
+	timer := time.AfterFunc(longWorkThreshold, func() {
+		p.OnLongWork(true)
+		close(notified)
 	})
 	return func() {
 		if !timer.Stop() {
-			<-told
-			p.Long(false)
+			<-notified
+			p.OnLongWork(false)
 		}
 	}
 }
 
-// Aside calls wait, and leaves the caller's slot to other work meanwhile. Only a function that was given to Run may call it.
-func (p *Pool) Aside(wait func()) {
-	p.Heavy(false)
+// WaitWithoutSlot calls wait, and releases the caller's slot to other work in the meantime. Only a function that was passed to Run may call it.
+func (p *Pool) WaitWithoutSlot(wait func()) {
+	p.OnHeavyWork(false)
 	<-p.slots
 	wait()
 	p.slots <- struct{}{}
-	p.Heavy(true)
+	p.OnHeavyWork(true)
 }
 
-// SideBySide runs job(0) to job(n-1), each on a goroutine of its own, and returns when all are done.
-func SideBySide(n int, job func(i int)) {
+// Parallel runs job(0) to job(n-1), each on a goroutine of its own, and returns when all are done.
+func Parallel(n int, job func(i int)) {
 	var all sync.WaitGroup
 	for i := range n {
 		all.Go(func() { job(i) })

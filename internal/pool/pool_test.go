@@ -3,13 +3,13 @@ package pool
 import "testing"
 
 func TestLongWorkIsAnnounced(t *testing.T) {
-	p, told, end := New(nil), make(chan bool), make(chan struct{})
-	p.Long = func(begins bool) { told <- begins }
+	p, notified, end := New(nil), make(chan bool), make(chan struct{})
+	p.OnLongWork = func(begins bool) { notified <- begins }
 	p.Run(func() { <-end })
-	if !<-told {
+	if !<-notified {
 		t.Fatal("the end came first")
 	}
-	if close(end); <-told {
+	if close(end); <-notified {
 		t.Error("the beginning came twice")
 	}
 }

@@ -15,12 +15,12 @@ type Area struct {
 	width, height float64 // of a box, in units
 }
 
-// Circle returns the area around a point.
+// Circle returns a circular area around a point.
 func Circle(center Point, radius float64, unit Unit) Area {
 	return Area{center: center, unit: unit, radius: radius}
 }
 
-// Box returns the area with a point in its middle.
+// Box returns a rectangular area centered on a point.
 func Box(center Point, width, height float64, unit Unit) Area {
 	return Area{center: center, unit: unit, box: true, width: width, height: height}
 }
@@ -28,24 +28,24 @@ func Box(center Point, width, height float64, unit Unit) Area {
 // Unit returns the unit in which the lengths of the area are given, and in which distances are reported.
 func (a *Area) Unit() Unit { return a.unit }
 
-// Contains reports whether a point is in the area, and if so about how far it is from the middle. Only the estimate differs between machines.
+// Contains reports whether a point is in the area, and if so estimates its distance from the center. Only the estimate differs between machines.
 func (a *Area) Contains(p Point) (Estimate, bool) {
 	if !a.box {
-		most, rough := a.radius*float64(a.unit), roughDistance(a.center, p)
-		if rough > most*(1+roughly)+roughly {
+		limit, rough := a.radius*float64(a.unit), roughDistance(a.center, p)
+		if rough > limit*(1+roughErrorMax)+roughErrorMax {
 			return 0, false
 		}
-		if rough < estimateMax && Estimate(rough).Below(Estimate(most)) {
+		if rough < estimateMax && Estimate(rough).Below(Estimate(limit)) {
 			return Estimate(rough), true
 		}
 		distance := a.Distance(p)
-		return Estimate(distance), distance <= most
+		return Estimate(distance), distance <= limit
 	}
-	if northward(p, a.center) > a.height*float64(a.unit)/2 {
+	if latitudeDistance(p, a.center) > a.height*float64(a.unit)/2 {
 		return 0, false
 	}
-	middle, most := Point{a.center.Longitude, p.Latitude}, a.width*float64(a.unit)/2
-	if rough := roughDistance(p, middle); rough > most*(1+roughly)+roughly || rough >= most*(1-roughly)-roughly && Distance(p, middle) > most {
+	middle, limit := Point{a.center.Longitude, p.Latitude}, a.width*float64(a.unit)/2
+	if rough := roughDistance(p, middle); rough > limit*(1+roughErrorMax)+roughErrorMax || rough >= limit*(1-roughErrorMax)-roughErrorMax && Distance(p, middle) > limit {
 		return 0, false
 	}
 	if rough := roughDistance(a.center, p); rough < estimateMax {
@@ -54,11 +54,11 @@ func (a *Area) Contains(p Point) (Estimate, bool) {
 	return Estimate(a.Distance(p)), true
 }
 
-// Distance returns how far a point is from the middle, in meters.
+// Distance returns how far a point is from the center, in meters.
 func (a *Area) Distance(p Point) float64 { return Distance(a.center, p) }
 
-// Shown returns a number of units that AppendDistance writes as it would the distance of p. e is the estimate of Contains.
-func (a *Area) Shown(p Point, e Estimate) float64 {
+// DisplayDistance returns a number of units that AppendDistance formats exactly like the true distance of p. e is the estimate from Contains.
+func (a *Area) DisplayDistance(p Point, e Estimate) float64 {
 	units := a.unit.Of(float64(e))
 	if rounded(units*(1-estimateError)) == rounded(units*(1+estimateError)) && e < estimateMax {
 		return units
@@ -67,22 +67,22 @@ func (a *Area) Shown(p Point, e Estimate) float64 {
 }
 
 // bounds returns the corners of the area as Redis estimates them. The longitudes are those at the side nearer to the pole, where degrees are shorter.
-func (a *Area) bounds() (least, most Point) {
+func (a *Area) bounds() (lo, hi Point) {
 	height, width := float64(a.unit)*a.radius, float64(a.unit)*a.radius
 	if a.box {
 		height, width = float64(a.unit)*(a.height/2), float64(a.unit)*(a.width/2)
 	}
 	north := degrees(height / earthRadius)
-	side := a.center.Latitude + north
+	edgeLatitude := a.center.Latitude + north
 	if a.center.Latitude < 0 {
-		side = a.center.Latitude - north
+		edgeLatitude = a.center.Latitude - north
 	}
-	around := math.Mod(radians(side), 2*math.Pi) // an area may be wider than the earth
+	around := math.Mod(radians(edgeLatitude), 2*math.Pi) // an area may be wider than the earth
 	east := degrees(width / earthRadius / exact.Cos(around))
 	return Point{a.center.Longitude - east, a.center.Latitude - north}, Point{a.center.Longitude + east, a.center.Latitude + north}
 }
 
-// reach returns the distance from the middle to the farthest point, in meters.
+// reach returns the distance from the center to the farthest point, in meters.
 func (a *Area) reach() float64 {
 	if !a.box {
 		return a.radius * float64(a.unit)
@@ -90,7 +90,7 @@ func (a *Area) reach() float64 {
 	return math.Sqrt(float64(a.width/2*(a.width/2))+float64(a.height/2*(a.height/2))) * float64(a.unit)
 }
 
-// steps returns how often to halve the map, so that the field of the middle and its eight neighbours cover most areas of this reach at this latitude.
+// steps returns how often to halve the map, so that the center's cell and its eight neighbors cover most areas of this reach at this latitude.
 func steps(reach, latitude float64) int {
 	const mapReach = 20037726.37 // half the width of the map, in meters
 	if reach == 0 {
@@ -100,7 +100,7 @@ func steps(reach, latitude float64) int {
 	for ; reach < mapReach; reach *= 2 {
 		n++
 	}
-	switch latitude = math.Abs(latitude); { // towards the poles a field is less wide
+	switch latitude = math.Abs(latitude); { // cells are narrower toward the poles
 	case latitude > 80:
 		n -= 2
 	case latitude > 66:
@@ -112,35 +112,33 @@ func steps(reach, latitude float64) int {
 // Range is the scores from Min on up to but not including Max.
 type Range struct{ Min, Max float64 }
 
-// Ranges returns the scores among which the points of the area lie, in the order in which Redis looks: the field of its middle, then those of the
-// eight neighbours into which the area reaches. They also hold points outside of the area; Contains tells. In an area as wide as the earth a range
-// may come twice, and then Redis finds its points twice.
+// Ranges returns the score ranges that contain the points of the area, in the order in which Redis searches them: the center's cell, then those of the eight neighbors into which the area reaches. The ranges also hold points outside the area, which Contains filters out. In an area as wide as the earth a range may occur twice, and Redis then finds its points twice.
 func (a *Area) Ranges() []Range {
-	least, most := a.bounds()
+	lo, hi := a.bounds()
 	n := steps(a.reach(), a.center.Latitude)
 	middle := world().cell(a.center, n)
-	if n > 1 && !middle.covers(least, most) {
+	if n > 1 && !middle.covers(lo, hi) {
 		n--
 		middle = world().cell(a.center, n)
 	}
 	from, to := world().corners(middle)
-	if n < 2 { // all there is
-		from, to = least, most
+	if n < 2 { // the whole map
+		from, to = lo, hi
 	}
 	var ranges []Range
 	last := cell{}
 	for i, d := range [...][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}} {
 		east, north := d[0], d[1]
-		if north < 0 && from.Latitude < least.Latitude || north > 0 && to.Latitude > most.Latitude ||
-			east < 0 && from.Longitude < least.Longitude || east > 0 && to.Longitude > most.Longitude {
+		if north < 0 && from.Latitude < lo.Latitude || north > 0 && to.Latitude > hi.Latitude ||
+			east < 0 && from.Longitude < lo.Longitude || east > 0 && to.Longitude > hi.Longitude {
 			continue
 		}
-		c := middle.moved(east, north)
+		c := middle.neighbor(east, north)
 		if c == last {
 			continue
 		}
 		ranges = append(ranges, c.scores())
-		if i > 0 { // Redis does not compare with the middle
+		if i > 0 { // Redis does not compare with the center's cell
 			last = c
 		}
 	}
@@ -148,11 +146,11 @@ func (a *Area) Ranges() []Range {
 }
 
 // covers reports whether the cell and its neighbours reach as far as the bounds.
-func (c cell) covers(least, most Point) bool {
+func (c cell) covers(lo, hi Point) bool {
 	m := world()
-	_, north := m.corners(c.moved(0, 1))
-	south, _ := m.corners(c.moved(0, -1))
-	_, east := m.corners(c.moved(1, 0))
-	west, _ := m.corners(c.moved(-1, 0))
-	return north.Latitude >= most.Latitude && south.Latitude <= least.Latitude && east.Longitude >= most.Longitude && west.Longitude <= least.Longitude
+	_, north := m.corners(c.neighbor(0, 1))
+	south, _ := m.corners(c.neighbor(0, -1))
+	_, east := m.corners(c.neighbor(1, 0))
+	west, _ := m.corners(c.neighbor(-1, 0))
+	return north.Latitude >= hi.Latitude && south.Latitude <= lo.Latitude && east.Longitude >= hi.Longitude && west.Longitude <= lo.Longitude
 }

@@ -7,17 +7,16 @@ import "math"
 type Estimate float64
 
 const (
-	// estimateError bounds the error of an estimate, as a part of the distance. TestEstimates allows a hundredth of it.
+	// estimateError bounds the relative error of an estimate. TestEstimates allows a hundredth of it.
 	estimateError = 1e-12
-	// estimateMax is where estimates end. Near the other side of the earth roughDistance loses half of its digits.
+	// estimateMax is the largest distance that is estimated. Near the antipode roughDistance loses half of its digits.
 	estimateMax = 19_000_000
 
-	// roughly is larger than any error of roughDistance, both as a part of the distance and in meters. So a point that is inside or outside by
-	// more than that is so on every machine.
-	roughly = 1e-3
+	// roughErrorMax is larger than any error of roughDistance, both relative and in meters. So a point that is inside or outside by more than that is classified the same way on every machine.
+	roughErrorMax = 1e-3
 )
 
-// Below reports whether the distance is surely less than the other one.
+// Below reports whether the distance is certainly less than the other one.
 func (e Estimate) Below(other Estimate) bool { return e < other*(1-2*estimateError) }
 
 // roughDistance is Distance in the machine's own arithmetic.

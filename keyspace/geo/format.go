@@ -10,7 +10,7 @@ import (
 // Unit is a unit of length, in meters.
 type Unit float64
 
-// The units there are.
+// The supported units.
 const (
 	Meters     Unit = 1
 	Kilometers Unit = 1000
@@ -33,7 +33,7 @@ func ParseUnit(name []byte) (Unit, bool) {
 	return 0, false
 }
 
-// Of returns a length in meters in this unit.
+// Of converts a length in meters to this unit.
 func (u Unit) Of(meters float64) float64 { return meters / float64(u) }
 
 // partsOfUnit gives distances four decimals.
@@ -41,7 +41,7 @@ const partsOfUnit = 10_000
 
 func rounded(d float64) int64 { return int64(math.RoundToEven(float64(d * partsOfUnit))) }
 
-// AppendDistance returns a distance as replies have it, with four decimals.
+// AppendDistance appends a distance in the format of replies, with four decimals.
 func AppendDistance(dst []byte, d float64) []byte {
 	n := rounded(d)
 	if n < 0 {
@@ -52,7 +52,7 @@ func AppendDistance(dst []byte, d float64) []byte {
 	return append(dst, part[1:]...)
 }
 
-// AppendCoordinate returns a longitude or latitude as replies have it, with up to seventeen decimals.
+// AppendCoordinate appends a longitude or latitude in the format of replies, with up to seventeen decimals.
 func AppendCoordinate(dst []byte, x float64) []byte {
 	const decimals = 17
 	from := len(dst)

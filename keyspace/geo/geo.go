@@ -1,6 +1,4 @@
-// Package geo is the arithmetic of Redis' GEO commands: points on the earth as scores of sorted sets, distances, and the scores among which the
-// points of an area lie. Scores, distances and orders are Redis' own to the last digit, and the same on every machine, since all of them can
-// reach the store. It knows no sorted set and no protocol.
+// Package geo is the arithmetic of Redis' GEO commands: points on the earth as scores of sorted sets, distances, and the score ranges that cover an area. Scores, distances and orders equal those of Redis to the last digit, and are the same on every machine, because all of them can be stored. The package knows nothing of sorted sets or the protocol.
 package geo
 
 import (
@@ -10,7 +8,7 @@ import (
 )
 
 const (
-	// LongitudeMax and LatitudeMax bound the points there are, on both sides of 0: those of the web's Mercator maps, which leave out the poles.
+	// LongitudeMax and LatitudeMax bound valid points on both sides of 0. They are the limits of the Web Mercator projection, which leaves out the poles.
 	LongitudeMax = 180.0
 	LatitudeMax  = 85.05112878
 
@@ -19,7 +17,7 @@ const (
 	geohashLen  = 11
 )
 
-// Point is a place on the earth, in degrees.
+// Point is a location on the earth, in degrees.
 type Point struct{ Longitude, Latitude float64 }
 
 // Valid reports whether the point is within the bounds.
@@ -31,19 +29,18 @@ func (p Point) Valid() bool {
 // latitude it has two bits more than elsewhere, as in Redis.
 func (p Point) Score() uint64 { return world().cell(p, stepsMax).bits }
 
-// At returns the middle of the cell with that score, whatever the score.
+// At returns the center of the cell with that score. It accepts any score.
 func At(score float64) Point {
-	least, most := world().corners(cell{bits: unsigned(score), steps: stepsMax})
+	lo, hi := world().corners(cell{bits: unsigned(score), steps: stepsMax})
 	return Point{
-		Longitude: between((least.Longitude+most.Longitude)/2, LongitudeMax),
-		Latitude:  between((least.Latitude+most.Latitude)/2, LatitudeMax),
+		Longitude: clamp((lo.Longitude+hi.Longitude)/2, LongitudeMax),
+		Latitude:  clamp((lo.Latitude+hi.Latitude)/2, LatitudeMax),
 	}
 }
 
-func between(x, limit float64) float64 { return max(min(x, limit), -limit) }
+func clamp(x, limit float64) float64 { return max(min(x, limit), -limit) }
 
-// unsigned converts a score as the machines do on which Redis runs. This matters for scores that no point has: they count modulo 2^64, and those that
-// are too large become 0 or 2^63.
+// unsigned converts a score as Redis does on the usual CPUs. This matters for scores that no point has: they wrap modulo 2^64, and those that are too large become 0 or 2^63.
 func unsigned(x float64) uint64 {
 	const half = 1 << 63
 	signed := func(x float64) uint64 {
@@ -58,7 +55,7 @@ func unsigned(x float64) uint64 {
 	return signed(x)
 }
 
-// Geohash returns the point in the alphabet of geohash.org. The last of its eleven characters is always 0, for want of bits.
+// Geohash returns the point in the alphabet of geohash.org. The last of its eleven characters is always 0, because there are not enough bits.
 func (p Point) Geohash() string {
 	const alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
 	bits := plane{180, 90}.cell(p, stepsMax).bits
@@ -69,11 +66,11 @@ func (p Point) Geohash() string {
 	return string(text[:])
 }
 
-// Distance returns the way from a to b along the surface of the earth in meters, as if the earth were a sphere.
+// Distance returns the great-circle distance from a to b in meters, treating the earth as a sphere.
 func Distance(a, b Point) float64 {
 	v := exact.Sin((radians(b.Longitude) - radians(a.Longitude)) / 2)
 	if v == 0 {
-		return northward(a, b)
+		return latitudeDistance(a, b)
 	}
 	from, to := radians(a.Latitude), radians(b.Latitude)
 	u := exact.Sin((to - from) / 2)
@@ -81,8 +78,8 @@ func Distance(a, b Point) float64 {
 	return 2 * earthRadius * exact.Asin(math.Sqrt(h))
 }
 
-// northward returns the distance between the latitudes of a and b.
-func northward(a, b Point) float64 {
+// latitudeDistance returns the distance between the latitudes of a and b.
+func latitudeDistance(a, b Point) float64 {
 	return earthRadius * math.Abs(radians(b.Latitude)-radians(a.Latitude))
 }
 

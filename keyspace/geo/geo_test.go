@@ -29,7 +29,7 @@ func TestSicily(t *testing.T) {
 		t.Errorf("they are %s mi apart", got)
 	}
 	area := Circle(Point{15, 37}, 200, Kilometers)
-	if d, ok := area.Contains(a); !ok || string(AppendDistance(nil, area.Shown(a, d))) != "190.4424" {
+	if d, ok := area.Contains(a); !ok || string(AppendDistance(nil, area.DisplayDistance(a, d))) != "190.4424" {
 		t.Errorf("Palermo is %g m from the middle, %t", d, ok)
 	}
 	area = Circle(Point{15, 37}, 190.4423, Kilometers)
@@ -71,8 +71,8 @@ func TestAreaIsCovered(t *testing.T) {
 	for range 2000 {
 		center := Point{(chance.Float64() - 0.5) * 300, (chance.Float64() - 0.5) * 120}
 		area := Circle(center, math.Exp(chance.Float64()*13), Meters)
-		least, most := area.bounds()
-		p := Point{least.Longitude + chance.Float64()*(most.Longitude-least.Longitude), least.Latitude + chance.Float64()*(most.Latitude-least.Latitude)}
+		lo, hi := area.bounds()
+		p := Point{lo.Longitude + chance.Float64()*(hi.Longitude-lo.Longitude), lo.Latitude + chance.Float64()*(hi.Latitude-lo.Latitude)}
 		_, in := area.Contains(p)
 		found, score := 0, float64(p.Score())
 		for _, r := range area.Ranges() {
@@ -96,7 +96,7 @@ func TestEstimates(t *testing.T) {
 			from = Point{center.Longitude - math.Copysign(180, center.Longitude), -center.Latitude}
 		}
 		off := func() float64 { return chance.NormFloat64() * math.Exp(5-chance.Float64()*20) }
-		p := At(float64(Point{math.Remainder(from.Longitude+off(), 360), between(from.Latitude+off(), LatitudeMax)}.Score()))
+		p := At(float64(Point{math.Remainder(from.Longitude+off(), 360), clamp(from.Latitude+off(), LatitudeMax)}.Score()))
 		want := Distance(center, p)
 		for _, radius := range []float64{math.Nextafter(want, 0), want, 2 * want} {
 			area := Circle(center, radius, Meters)
@@ -107,7 +107,7 @@ func TestEstimates(t *testing.T) {
 			if !in {
 				continue
 			}
-			if got := area.Shown(p, e); rounded(got) != rounded(want) {
+			if got := area.DisplayDistance(p, e); rounded(got) != rounded(want) {
 				t.Fatalf("%v in %+v is shown at %v, want %v", p, area, got, want)
 			}
 			worst = max(worst, math.Abs(float64(e)-want)/want)

@@ -15,21 +15,21 @@ import (
 	"github.com/redoubt-db/redoubt/test/corpus"
 )
 
-// place is a member of the sorted set that Redis has as well.
-type place struct {
+// location is a member of the sorted set that Redis has as well.
+type location struct {
 	name  string
 	score float64
 }
 
-// rival is a real Redis with random points at the key "earth".
-type rival struct {
+// reference is a real Redis with random points at the key "earth".
+type reference struct {
 	*testing.T
 	*rand.Rand
-	client *corpus.RedisClient
-	places []place
+	client    *corpus.RedisClient
+	locations []location
 }
 
-func newRival(t *testing.T, points int) *rival {
+func newReference(t *testing.T, points int) *reference {
 	t.Helper()
 	server, err := corpus.StartRedis()
 	if errors.Is(err, corpus.ErrNoRedis) {
@@ -43,18 +43,18 @@ func newRival(t *testing.T, points int) *rival {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { client.Close() })
-	r := &rival{T: t, Rand: rand.New(rand.NewPCG(7, 8)), client: client}
+	r := &reference{T: t, Rand: rand.New(rand.NewPCG(7, 8)), client: client}
 	for i := range points {
 		r.add(fmt.Sprintf("m%d", i), r.point())
 	}
-	slices.SortFunc(r.places, func(a, b place) int {
+	slices.SortFunc(r.locations, func(a, b location) int {
 		return cmp.Or(cmp.Compare(a.score, b.score), strings.Compare(a.name, b.name))
 	})
 	return r
 }
 
 // do sends words, separated by spaces, and returns the reply as redis-cli prints it.
-func (r *rival) do(format string, args ...any) string {
+func (r *reference) do(format string, args ...any) string {
 	r.Helper()
 	got, err := r.client.Do(strings.Fields(fmt.Sprintf(format, args...)))
 	if err != nil {
@@ -64,7 +64,7 @@ func (r *rival) do(format string, args ...any) string {
 }
 
 // point is anywhere, often near another one, sometimes on an edge.
-func (r *rival) point() geo.Point {
+func (r *reference) point() geo.Point {
 	p := geo.Point{Longitude: (r.Float64()*2 - 1) * geo.LongitudeMax, Latitude: (r.Float64()*2 - 1) * geo.LatitudeMax}
 	switch r.IntN(8) {
 	case 0:
@@ -79,23 +79,23 @@ func (r *rival) point() geo.Point {
 	return p
 }
 
-func (r *rival) add(name string, p geo.Point) {
+func (r *reference) add(name string, p geo.Point) {
 	r.Helper()
 	r.do("GEOADD earth %s %s %s", exact(p.Longitude), exact(p.Latitude), name)
 	score := float64(p.Score())
 	if got, want := r.do("ZSCORE earth %s", name), `"`+exact(score)+`"`; got != want {
 		r.Fatalf("the score of %v is %s, want %s", p, want, got)
 	}
-	r.places = append(r.places, place{name, score})
+	r.locations = append(r.locations, location{name, score})
 }
 
 func exact(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
 
-func (r *rival) any() place { return r.places[r.IntN(len(r.places))] }
+func (r *reference) any() location { return r.locations[r.IntN(len(r.locations))] }
 
 func TestPointsLikeRedis(t *testing.T) {
-	r := newRival(t, 1500)
-	for _, p := range r.places {
+	r := newReference(t, 1500)
+	for _, p := range r.locations {
 		at := geo.At(p.score)
 		want := fmt.Sprintf("1) 1) \"%s\"\n   2) \"%s\"", geo.AppendCoordinate(nil, at.Longitude), geo.AppendCoordinate(nil, at.Latitude))
 		if got := r.do("GEOPOS earth %s", p.name); got != want {
@@ -116,7 +116,7 @@ func TestPointsLikeRedis(t *testing.T) {
 }
 
 func TestDistancesLikeRedis(t *testing.T) {
-	r := newRival(t, 300)
+	r := newReference(t, 300)
 	for range 3000 {
 		a, b := r.any(), r.any()
 		name := []string{"m", "KM", "ft", "mi"}[r.IntN(4)]
@@ -133,13 +133,13 @@ func TestDistancesLikeRedis(t *testing.T) {
 
 // TestAllDigitsLikeRedis compares distances as GEOSEARCHSTORE stores them. Redis' C library does not always round to the nearest.
 func TestAllDigitsLikeRedis(t *testing.T) {
-	r := newRival(t, 2000)
+	r := newReference(t, 2000)
 	center := r.any()
 	r.do("GEOSEARCHSTORE far earth FROMMEMBER %s BYRADIUS 30000 km STOREDIST", center.name)
 	total, other := 0, 0
-	for _, p := range r.places {
+	for _, p := range r.locations {
 		got := r.do("ZSCORE far %s", p.name)
-		if got == "(nil)" { // Redis does not look behind its own horizon
+		if got == "(nil)" { // Redis does not search beyond the limits of its map
 			continue
 		}
 		d := geo.Kilometers.Of(geo.Distance(geo.At(center.score), geo.At(p.score)))
@@ -156,7 +156,7 @@ func TestAllDigitsLikeRedis(t *testing.T) {
 }
 
 func TestSearchesLikeRedis(t *testing.T) {
-	r, total := newRival(t, 2000), 0
+	r, total := newReference(t, 2000), 0
 	for i := range 1000 {
 		center := r.point()
 		if i%3 == 0 {
@@ -174,7 +174,7 @@ func TestSearchesLikeRedis(t *testing.T) {
 		}
 		var found []string
 		for _, scores := range area.Ranges() {
-			for _, p := range r.places {
+			for _, p := range r.locations {
 				if _, in := area.Contains(geo.At(p.score)); in && p.score >= scores.Min && p.score < scores.Max {
 					found = append(found, fmt.Sprintf("%d) %q", len(found)+1, p.name))
 				}

@@ -1,4 +1,4 @@
-// Package alarm logs each alarm once when it is raised, and once when it ends, although the fault is checked again and again.
+// Package alarm logs each alarm once when it is raised and once when it is cleared, although its condition is checked repeatedly.
 package alarm
 
 import (
@@ -8,10 +8,10 @@ import (
 	"sync"
 )
 
-// Alarm is a fault that lasts and that an operator should know of.
+// Alarm is a lasting problem that an operator should know about.
 type Alarm struct {
 	Name   string // in capitals, such as LOST
-	Node   uint64 // the member that has the fault; 0 if it is not known which one
+	Node   uint64 // the member that has the problem; 0 if it is unknown
 	Member string // where clients reach that member
 	Reason string // a sentence for people; it may change while the alarm lasts
 }
@@ -25,7 +25,7 @@ func (a Alarm) compare(b Alarm) int {
 	return c
 }
 
-// Sort orders a list and leaves one of each alarm, the first.
+// Sort sorts a list and removes duplicates, keeping the first of each alarm.
 func Sort(list []Alarm) []Alarm {
 	slices.SortStableFunc(list, Alarm.compare)
 	return slices.CompactFunc(list, func(a, b Alarm) bool { return a.compare(b) == 0 })
@@ -36,11 +36,11 @@ type Board struct {
 	Log *slog.Logger
 
 	mu     sync.Mutex
-	raised []Alarm // as Sort leaves them
+	raised []Alarm // in the order of Sort
 }
 
-// Show takes all alarms that are raised now, as Sort leaves them. It logs the new ones and those that have ended.
-func (b *Board) Show(now []Alarm) {
+// Update takes all alarms that are raised now, in the order of Sort. It logs the new ones and those that were cleared.
+func (b *Board) Update(now []Alarm) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, a := range now {

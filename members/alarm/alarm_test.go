@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestBoard shows alarms again and again, and checks the log.
+// TestBoard updates the alarms repeatedly, and checks the log.
 func TestBoard(t *testing.T) {
 	var said strings.Builder
 	b := &Board{Log: slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
@@ -33,7 +33,7 @@ func TestBoard(t *testing.T) {
 		{[]Alarm{other, lost, stranger}, lostBegins},
 	} {
 		said.Reset()
-		if b.Show(Sort(step.now)); said.String() != step.want {
+		if b.Update(Sort(step.now)); said.String() != step.want {
 			t.Errorf("step %d: the log says\n%swant\n%s", i, said.String(), step.want)
 		}
 	}

@@ -1,14 +1,12 @@
-// Package sentinel leads Redis' Sentinels to the leader of the group.
+// Package sentinel points Redis Sentinels to the leader of the group.
 //
-// Sentinels keep the address of a master for clients. They agree on it by messages on a channel of the servers that they watch:
+// Sentinels keep the address of a master for clients. They agree on it through messages on a channel of the servers that they monitor:
 //
 //	ip,port,run id,epoch,name of the master,ip of the master,port of the master,epoch of its configuration
 //
-// and take over the address of a message with a newer epoch. They know nothing of a leader that changes here: left to themselves, they notice it after half a
-// minute, and then promote some other member. So when a Sentinel names a member that does not lead, the nodes publish the address of the leader on that channel,
-// in the name of another Sentinel.
+// and adopt the address in a message with a newer epoch. They know nothing about Raft's leader changes: by themselves they notice one after half a minute, and then promote some other member. So when a Sentinel names a member that is not the leader, the nodes publish the leader's address on that channel, in the name of another Sentinel.
 //
-// A Sentinel ignores messages that bear its own run id. Where there is only one, the answer comes from one that does not exist, at the same address.
+// A Sentinel ignores messages with its own run id. If there is only one, the correction comes from a fictitious Sentinel at the same address.
 package sentinel
 
 import (
@@ -23,17 +21,17 @@ import (
 )
 
 const (
-	channel  = "__sentinel__:hello"
-	fields   = 8
-	knownMax = 64              // run ids that are remembered
-	fresh    = 9 * time.Second // three times as long as the news of members
+	channel     = "__sentinel__:hello"
+	fields      = 8
+	knownMax    = 64              // run ids that are remembered
+	helloAgeMax = 9 * time.Second // three times members.StatusAgeMax
 )
 
 // hello is one such message.
 type hello struct {
 	ip, port, run string
 	name, master  string // the master's address
-	epoch         uint64 // the newest of both
+	epoch         uint64 // the newer of the two epochs
 	at            int64  // monotonic nanoseconds
 }
 
@@ -53,8 +51,8 @@ type Sentinels struct {
 	known map[string]hello // by run id and name of the master
 }
 
-// Hear takes the messages on any channel, with the time of a monotonic clock in nanoseconds.
-func (s *Sentinels) Hear(list []keyspace.Message, now int64) {
+// Observe takes the messages of any channel, with the time of a monotonic clock in nanoseconds.
+func (s *Sentinels) Observe(list []keyspace.Message, now int64) {
 	for i := range list {
 		if string(list[i].Channel) != channel {
 			continue
@@ -71,21 +69,21 @@ func (s *Sentinels) Hear(list []keyspace.Message, now int64) {
 	}
 }
 
-// Answers returns the messages that lead the Sentinels from other members to the leader.
-func (s *Sentinels) Answers(leader string, isMember func(address string) bool, now int64) (list []keyspace.Message) {
+// Corrections returns the messages that redirect Sentinels from other members to the leader.
+func (s *Sentinels) Corrections(leader string, isMember func(address string) bool, now int64) (list []keyspace.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	voices, wrong, epochs := map[string][]hello{}, map[string]bool{}, map[string]uint64{}
+	byMaster, wrong, epochs := map[string][]hello{}, map[string]bool{}, map[string]uint64{}
 	for _, h := range s.known {
-		if now-h.at > int64(fresh) {
+		if now-h.at > int64(helloAgeMax) {
 			continue
 		}
-		voices[h.name] = append(voices[h.name], h)
+		byMaster[h.name] = append(byMaster[h.name], h)
 		epochs[h.name] = max(epochs[h.name], h.epoch+1)
 		wrong[h.name] = wrong[h.name] || h.master != leader && isMember(h.master)
 	}
 	ip, port, _ := net.SplitHostPort(leader)
-	for name, hellos := range voices {
+	for name, hellos := range byMaster {
 		if !wrong[name] {
 			continue
 		}

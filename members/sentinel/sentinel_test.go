@@ -27,10 +27,10 @@ func TestAnswers(t *testing.T) {
 	} {
 		var s Sentinels
 		for _, text := range c.said {
-			s.Hear([]keyspace.Message{{Channel: []byte("other"), Payload: []byte(s1)}, {Channel: []byte(channel), Payload: []byte(text)}}, int64(time.Hour-c.age))
+			s.Observe([]keyspace.Message{{Channel: []byte("other"), Payload: []byte(s1)}, {Channel: []byte(channel), Payload: []byte(text)}}, int64(time.Hour-c.age))
 		}
 		got := map[string]bool{}
-		for _, m := range s.Answers("10.0.0.1:1", member, int64(time.Hour)) {
+		for _, m := range s.Corrections("10.0.0.1:1", member, int64(time.Hour)) {
 			got[string(m.Payload)] = true
 		}
 		for _, want := range c.want {

@@ -9,17 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Of linux/aio_abi.h.
+// Constants from linux/aio_abi.h.
 const (
 	cmdWrite      = 1 // IOCB_CMD_PWRITE
 	cmdDataSync   = 3 // IOCB_CMD_FDSYNC
 	flagEvent     = 1 // IOCB_FLAG_RESFD
 	writeDataSync = 2 // RWF_DSYNC, of linux/fs.h
-	deep          = 4 // requests that the kernel makes room for; one is under way at a time
+	queueDepth    = 4 // requests that the kernel reserves space for; only one is in progress at a time
 )
 
-// control is struct iocb.
-type control struct {
+// iocb is struct iocb.
+type iocb struct {
 	_         uint64    // data
 	how       [2]uint32 // a key, which is zero, and flags as in pwritev2(2); see flags for their order
 	opcode    uint16
@@ -33,77 +33,77 @@ type control struct {
 	eventFile uint32
 }
 
-// event is struct io_event.
-type event struct {
+// ioEvent is struct io_event.
+type ioEvent struct {
 	data, object   uint64
 	result, second int64
 }
 
 // Syncer syncs one file at a time. Calls of its methods must not overlap, except Event.
 type Syncer struct {
-	context uintptr
-	event   int
-	request control
-	list    [1]*control
-	answer  event
-	written []byte // the kernel reads from it until the end
+	context    uintptr
+	eventFD    int
+	request    iocb
+	list       [1]*iocb
+	completion ioEvent
+	written    []byte // the kernel reads from it until the write completes
 }
 
 // New returns a Syncer, or an error if the kernel has no asynchronous IO.
 func New() (*Syncer, error) {
 	s := &Syncer{}
-	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, deep, uintptr(unsafe.Pointer(&s.context)), 0); errno != 0 {
-		return nil, fmt.Errorf("%w: io_setup: %w", ErrNone, errno)
+	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, queueDepth, uintptr(unsafe.Pointer(&s.context)), 0); errno != 0 {
+		return nil, fmt.Errorf("%w: io_setup: %w", ErrUnsupported, errno)
 	}
 	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
 	if err != nil {
 		unix.Syscall(unix.SYS_IO_DESTROY, s.context, 0, 0)
 		return nil, fmt.Errorf("eventfd: %w", err)
 	}
-	s.event = fd
+	s.eventFD = fd
 	return s, nil
 }
 
-// Event returns the descriptor that counts the syncs that have ended. Nobody reads it, so it must be watched for edges.
-func (s *Syncer) Event() int { return s.event }
+// Event returns the descriptor that counts completed syncs. Nobody reads it, so it must be polled edge-triggered.
+func (s *Syncer) Event() int { return s.eventFD }
 
 // Begin starts a sync of a file's data, as fdatasync(2) does it, including everything written before. The previous sync must have ended. The file
 // must know its descriptor, as os.File does. After an error nothing has begun.
 func (s *Syncer) Begin(file any) error {
-	return s.submit(file, control{opcode: cmdDataSync}, nil)
+	return s.submit(file, iocb{opcode: cmdDataSync}, nil)
 }
 
 // BeginWrite starts to write b at an offset of a file that is open for direct writes (see Direct), and to sync that with everything written before. b
 // belongs to the kernel until Ended reports the end. A short write is an error at the end. Otherwise it is like Begin.
 func (s *Syncer) BeginWrite(file any, b []byte, offset int64) error {
-	c := control{
+	c := iocb{
 		opcode: cmdWrite, how: flags(writeDataSync), offset: offset,
 		buffer: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(b)))), length: uint64(len(b)),
 	}
 	return s.submit(file, c, b)
 }
 
-func (s *Syncer) submit(file any, c control, b []byte) error {
+func (s *Syncer) submit(file any, c iocb, b []byte) error {
 	f, ok := file.(interface{ Fd() uintptr })
 	if !ok {
-		return fmt.Errorf("%w: not of a %T", ErrNone, file)
+		return fmt.Errorf("%w: not of a %T", ErrUnsupported, file)
 	}
-	c.file, c.flags, c.eventFile = uint32(f.Fd()), flagEvent, uint32(s.event)
+	c.file, c.flags, c.eventFile = uint32(f.Fd()), flagEvent, uint32(s.eventFD)
 	s.request, s.written = c, b
 	s.list[0] = &s.request
 	for {
-		// RawSyscall keeps Go from giving the processor away: io_submit takes tens of microseconds and does not wait.
+		// RawSyscall keeps Go from handing the processor to another thread: io_submit takes tens of microseconds and does not block.
 		n, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, s.context, 1, uintptr(unsafe.Pointer(&s.list)))
 		switch {
 		case errno == 0 && n == 1:
 			return nil
 		case errno != unix.EINTR:
-			return fmt.Errorf("%w: io_submit: %w", ErrNone, errno)
+			return fmt.Errorf("%w: io_submit: %w", ErrUnsupported, errno)
 		}
 	}
 }
 
-// flags returns control.how. On little-endian machines the flags come behind the key.
+// flags returns the value of iocb.how. On little-endian machines the flags come after the key.
 func flags(f uint32) [2]uint32 {
 	if binary.NativeEndian.Uint16([]byte{1, 0}) == 1 {
 		return [2]uint32{0, f}
@@ -114,7 +114,7 @@ func flags(f uint32) [2]uint32 {
 // Ended reports whether the operation has ended, and its error. With wait it waits for the end.
 func (s *Syncer) Ended(wait bool) (bool, error) {
 	for {
-		n, errno := s.look(wait)
+		n, errno := s.getEvents(wait)
 		switch {
 		case errno == unix.EINTR:
 		case errno != 0:
@@ -129,7 +129,7 @@ func (s *Syncer) Ended(wait bool) (bool, error) {
 
 // result returns the error of the operation that has ended.
 func (s *Syncer) result() error {
-	switch n := s.answer.result; {
+	switch n := s.completion.result; {
 	case n < 0:
 		return fmt.Errorf("write and sync: %w", unix.Errno(-n))
 	case n != int64(len(s.written)):
@@ -138,15 +138,14 @@ func (s *Syncer) result() error {
 	return nil
 }
 
-func (s *Syncer) look(wait bool) (uintptr, unix.Errno) {
+func (s *Syncer) getEvents(wait bool) (uintptr, unix.Errno) {
 	if wait {
-		n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, s.context, 1, 1, uintptr(unsafe.Pointer(&s.answer)), 0, 0)
+		n, _, errno := unix.Syscall6(unix.SYS_IO_GETEVENTS, s.context, 1, 1, uintptr(unsafe.Pointer(&s.completion)), 0, 0)
 		return n, errno
 	}
-	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, s.context, 0, 1, uintptr(unsafe.Pointer(&s.answer)), 0, 0)
+	n, _, errno := unix.RawSyscall6(unix.SYS_IO_GETEVENTS, s.context, 0, 1, uintptr(unsafe.Pointer(&s.completion)), 0, 0)
 	return n, errno
 }
 
-// Close waits for the operation under way and frees everything except the eventfd. An event loop may still watch that, and its number must not become
-// another file's.
+// Close waits for the operation in progress and frees everything except the eventfd. An event loop may still watch that, and its number must not be reused for another file.
 func (s *Syncer) Close() { unix.Syscall(unix.SYS_IO_DESTROY, s.context, 0, 0) }

@@ -5,23 +5,23 @@ package aio
 // Syncer is for Linux.
 type Syncer struct{}
 
-// New returns ErrNone.
-func New() (*Syncer, error) { return nil, ErrNone }
+// New returns ErrUnsupported.
+func New() (*Syncer, error) { return nil, ErrUnsupported }
 
 // Event is never called.
 func (*Syncer) Event() int { return -1 }
 
-// Begin returns ErrNone.
-func (*Syncer) Begin(any) error { return ErrNone }
+// Begin returns ErrUnsupported.
+func (*Syncer) Begin(any) error { return ErrUnsupported }
 
-// BeginWrite returns ErrNone.
-func (*Syncer) BeginWrite(any, []byte, int64) error { return ErrNone }
+// BeginWrite returns ErrUnsupported.
+func (*Syncer) BeginWrite(any, []byte, int64) error { return ErrUnsupported }
 
-// Ended returns ErrNone.
-func (*Syncer) Ended(bool) (bool, error) { return false, ErrNone }
+// Ended returns ErrUnsupported.
+func (*Syncer) Ended(bool) (bool, error) { return false, ErrUnsupported }
 
-// Direct returns ErrNone.
-func Direct(any, bool) error { return ErrNone }
+// Direct returns ErrUnsupported.
+func Direct(any, bool) error { return ErrUnsupported }
 
 // Close does nothing.
 func (*Syncer) Close() {}

@@ -15,7 +15,7 @@ import (
 // opened returns s, or skips the test if this system has none.
 func opened[T interface{ Close() }](t *testing.T, s T, err error) T {
 	t.Helper()
-	if errors.Is(err, ErrNone) {
+	if errors.Is(err, ErrUnsupported) {
 		t.Skipf("the kernel, or what confines this process, has no asynchronous IO: %v", err)
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func newFile(t *testing.T) *os.File {
 	return f
 }
 
-// directFile returns a new file that is written past the kernel's cache.
+// directFile returns a new file that is written with direct I/O.
 func directFile(t *testing.T) *os.File {
 	t.Helper()
 	f := newFile(t)
@@ -85,12 +85,12 @@ func TestSync(t *testing.T) {
 		if ended, err := s.Ended(true); !ended || err != nil {
 			t.Fatalf("ended %v, %v", ended, err)
 		}
-		hear(t, s)
+		awaitEvent(t, s)
 	}
 }
 
-// hear waits for an event.
-func hear(t *testing.T, s *Syncer) {
+// awaitEvent waits for an event.
+func awaitEvent(t *testing.T, s *Syncer) {
 	t.Helper()
 	if _, err := unix.Poll([]unix.PollFd{{Fd: int32(s.Event()), Events: unix.POLLIN}}, 10_000); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func hear(t *testing.T, s *Syncer) {
 	}
 }
 
-// TestWrite writes blocks past the kernel's cache, one after the other. Each can be read when its write has ended.
+// TestWrite writes blocks with direct I/O, one after the other. Each can be read when its write has completed.
 func TestWrite(t *testing.T) {
 	s := newSyncer(t)
 	f := directFile(t)
@@ -146,7 +146,7 @@ func TestDirectWhereKnown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Direct(f, true); !errors.Is(err, ErrNone) {
+	if err := Direct(f, true); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("a file of /proc: %v", err)
 	}
 	if after, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0); err != nil || after != before {

@@ -14,12 +14,12 @@ import (
 func Direct(file any, on bool) error {
 	f, ok := file.(interface{ Fd() uintptr })
 	if !ok {
-		return fmt.Errorf("%w: not of a %T", ErrNone, file)
+		return fmt.Errorf("%w: not of a %T", ErrUnsupported, file)
 	}
 	flag := 0
 	if on {
 		flag = unix.O_DIRECT
-		if err := known(int(f.Fd())); err != nil {
+		if err := checkFileSystem(int(f.Fd())); err != nil {
 			return err
 		}
 	}
@@ -28,20 +28,20 @@ func Direct(file any, on bool) error {
 		_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, flags&^unix.O_DIRECT|flag)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: O_DIRECT: %w", ErrNone, err)
+		return fmt.Errorf("%w: O_DIRECT: %w", ErrUnsupported, err)
 	}
 	return nil
 }
 
-// known fails unless the file system honours RWF_DSYNC in direct writes. A tmpfs has nothing to sync.
-func known(fd int) error {
+// checkFileSystem fails unless the file system honours RWF_DSYNC in direct writes. A tmpfs has nothing to sync.
+func checkFileSystem(fd int) error {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd, &fs); err != nil {
-		return fmt.Errorf("%w: %w", ErrNone, err)
+		return fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
 	switch uint32(fs.Type) {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.TMPFS_MAGIC:
 		return nil
 	}
-	return fmt.Errorf("%w: a file system of type %#x is written through the cache", ErrNone, uint32(fs.Type))
+	return fmt.Errorf("%w: a file system of type %#x is written through the cache", ErrUnsupported, uint32(fs.Type))
 }

@@ -43,7 +43,7 @@ func TestParked(t *testing.T) {
 // TestParkedErrors: a value that is no file is refused before anything is written, and a failed write is an error.
 func TestParkedErrors(t *testing.T) {
 	p, b := newParked(t), Aligned(Block)
-	if err := p.WriteSync("a name", b, 0); !errors.Is(err, ErrNone) {
+	if err := p.WriteSync("a name", b, 0); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("a name: %v", err)
 	}
 	r, w, err := os.Pipe()

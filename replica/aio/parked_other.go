@@ -5,11 +5,11 @@ package aio
 // Parked is for Linux.
 type Parked struct{}
 
-// NewParked returns ErrNone.
-func NewParked() (*Parked, error) { return nil, ErrNone }
+// NewParked returns ErrUnsupported.
+func NewParked() (*Parked, error) { return nil, ErrUnsupported }
 
-// WriteSync returns ErrNone.
-func (*Parked) WriteSync(any, []byte, int64) error { return ErrNone }
+// WriteSync returns ErrUnsupported.
+func (*Parked) WriteSync(any, []byte, int64) error { return ErrUnsupported }
 
 // Close does nothing.
 func (*Parked) Close() {}

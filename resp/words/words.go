@@ -4,11 +4,11 @@ package words
 // Append splits a line and appends its words:
 //
 //	set a 1            three words
-//	set "a b" 'c\'d'   quotes keep blanks; in single quotes only \' is an escape
+//	set "a b" 'c\'d'   quotes keep spaces; in single quotes only \' is an escape
 //	set "\x41\n"       in double quotes \xHH, \n, \r, \t, \b and \a are bytes, any other escaped byte is itself
 //	set a"b c"         a quote may open inside a word, but must be closed at its end
 //
-// It is false if a quote is not closed, or not followed by a blank. A word is never longer than its source, so the words are written over the line.
+// It returns false if a quote is not closed, or not followed by a space. A word is never longer than its source, so the words overwrite the line in place.
 func Append(words [][]byte, line []byte) ([][]byte, bool) {
 	for i := 0; ; {
 		for i < len(line) && isBlank(line[i]) {
@@ -26,7 +26,7 @@ func Append(words [][]byte, line []byte) ([][]byte, bool) {
 	}
 }
 
-// Next rewrites the word that begins at start, and returns it with the position behind it. It is false where Append is.
+// Next unquotes the word at start in place, and returns it with the position after it. It returns false in the same cases as Append.
 func Next(line []byte, start int) (word []byte, next int, ok bool) {
 	to := start
 	for i := start; i < len(line); {

@@ -23,13 +23,12 @@ func arithmetic(op token, a, b float64) float64 {
 	return power(a, b)
 }
 
-// modulo returns a result with the sign of b, as in Lua. The product is rounded before it is subtracted: some processors would do both in
-// one step, with another result.
+// modulo returns a result with the sign of b, as in Lua. The product is rounded before it is subtracted: some CPUs would fuse both operations, with a different result.
 func modulo(a, b float64) float64 {
 	return a - float64(math.Floor(a/b)*b)
 }
 
-// power returns a to the power of b. The result is the same on every processor, unlike that of math.Pow.
+// power returns a to the power of b. The result is the same on every CPU, unlike that of math.Pow.
 func power(a, b float64) float64 { return exact.Pow(a, b) }
 
 func arithmeticEvent(op token) event {
@@ -48,10 +47,10 @@ func arithmeticEvent(op token) event {
 	return eventPow
 }
 
-// calculate applies an operator to values that are not both numbers: to strings that look like numbers, or by metamethods.
-func (c *Call) calculate(site int32, op token, a, b Value) Value {
+// arithmeticSlow applies an operator to values that are not both numbers. It converts numeric strings, or calls a metamethod.
+func (c *Call) arithmeticSlow(site int32, op token, a, b Value) Value {
 	c.site = site
-	c.at()
+	c.setCurrent()
 	x, ok1 := c.ToNumber(a)
 	y, ok2 := c.ToNumber(b)
 	if ok1 && ok2 {
@@ -63,11 +62,11 @@ func (c *Call) calculate(site int32, op token, a, b Value) Value {
 		f = c.metatable(b).event(e)
 	}
 	if f.IsNil() {
-		place := &c.fn.proto.sites[site]
+		loc := &c.fn.proto.sites[site]
 		if !ok1 {
-			c.failOperand("perform arithmetic on", place.what, a)
+			c.failOperand("perform arithmetic on", loc.what, a)
 		}
-		c.failOperand("perform arithmetic on", place.other, b)
+		c.failOperand("perform arithmetic on", loc.other, b)
 	}
 	return c.invoke1(f, a, b)
 }
@@ -82,29 +81,29 @@ func (v *Value) setNumber(f float64) {
 
 func (b *builder) arithmetic(e *binary) eval {
 	op := e.op
-	left, leftPlain := plain(e.left)
-	right, rightPlain := plain(e.right)
-	k, rightFixed := b.fixed(e.right)
-	site := b.site(e.line, name(e.left), name(e.right))
+	left, leftPlain := localRegister(e.left)
+	right, rightPlain := localRegister(e.right)
+	k, rightFixed := b.constantOf(e.right)
+	site := b.site(e.line, operandOf(e.left), operandOf(e.right))
 	switch {
 	case op == '^':
 		l, r := b.pair(e.left, e.right)
 		return func(c *Call) Value {
-			x, y := both(c, l, r)
+			x, y := evalPair(c, l, r)
 			c.Charge(stepsPower)
 			if x.isNumber() && y.isNumber() {
 				return Number(power(x.float(), y.float()))
 			}
-			return c.calculate(site, op, x, y)
+			return c.arithmeticSlow(site, op, x, y)
 		}
 	case leftPlain && rightFixed && k.isNumber():
-		return arithmeticFixed(op, left, k, site)
+		return arithmeticLocalConst(op, left, k, site)
 	case leftPlain && rightPlain:
-		return arithmeticPlain(op, left, right, site)
+		return arithmeticLocals(op, left, right, site)
 	}
 	l, r := b.pair(e.left, e.right)
-	slow := func(c *Call, x, y Value) Value { return c.calculate(site, op, x, y) }
-	if keep := l.reg; l.value != nil && l.keep && op == '+' {
+	slow := func(c *Call, x, y Value) Value { return c.arithmeticSlow(site, op, x, y) }
+	if keep := l.reg; l.value != nil && l.spill && op == '+' {
 		l := l.value
 		return func(c *Call) Value {
 			x := l(c)
@@ -117,7 +116,7 @@ func (b *builder) arithmetic(e *binary) eval {
 		}
 	}
 	return func(c *Call) Value {
-		x, y := both(c, l, r)
+		x, y := evalPair(c, l, r)
 		if x.isNumber() && y.isNumber() {
 			return Number(arithmetic(op, x.float(), y.float()))
 		}
@@ -125,8 +124,8 @@ func (b *builder) arithmetic(e *binary) eval {
 	}
 }
 
-// arithmeticFixed compiles an operation on a local and a number.
-func arithmeticFixed(op token, r uint8, k Value, site int32) eval {
+// arithmeticLocalConst compiles an operation on a local and a number.
+func arithmeticLocalConst(op token, r uint8, k Value, site int32) eval {
 	n := k.float()
 	switch op {
 	case '+':
@@ -134,54 +133,54 @@ func arithmeticFixed(op token, r uint8, k Value, site int32) eval {
 			if v := c.regs[r]; v.isNumber() {
 				return Number(v.float() + n)
 			}
-			return c.calculate(site, op, c.regs[r], k)
+			return c.arithmeticSlow(site, op, c.regs[r], k)
 		}
 	case '-':
 		return func(c *Call) Value {
 			if v := c.regs[r]; v.isNumber() {
 				return Number(v.float() - n)
 			}
-			return c.calculate(site, op, c.regs[r], k)
+			return c.arithmeticSlow(site, op, c.regs[r], k)
 		}
 	}
 	return func(c *Call) Value {
 		if v := c.regs[r]; v.isNumber() {
 			return Number(arithmetic(op, v.float(), n))
 		}
-		return c.calculate(site, op, c.regs[r], k)
+		return c.arithmeticSlow(site, op, c.regs[r], k)
 	}
 }
 
-// arithmeticPlain compiles an operation on two locals.
-func arithmeticPlain(op token, l, r uint8, site int32) eval {
+// arithmeticLocals compiles an operation on two locals.
+func arithmeticLocals(op token, l, r uint8, site int32) eval {
 	switch op {
 	case '+':
 		return func(c *Call) Value {
 			if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
 				return Number(x.float() + y.float())
 			}
-			return c.calculate(site, op, c.regs[l], c.regs[r])
+			return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
 		}
 	case '-':
 		return func(c *Call) Value {
 			if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
 				return Number(x.float() - y.float())
 			}
-			return c.calculate(site, op, c.regs[l], c.regs[r])
+			return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
 		}
 	case '*':
 		return func(c *Call) Value {
 			if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
 				return Number(x.float() * y.float())
 			}
-			return c.calculate(site, op, c.regs[l], c.regs[r])
+			return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
 		}
 	}
 	return func(c *Call) Value {
 		if x, y := c.regs[l], c.regs[r]; x.isNumber() && y.isNumber() {
 			return Number(arithmetic(op, x.float(), y.float()))
 		}
-		return c.calculate(site, op, c.regs[l], c.regs[r])
+		return c.arithmeticSlow(site, op, c.regs[l], c.regs[r])
 	}
 }
 
@@ -191,7 +190,7 @@ func (b *builder) unary(e *unary) eval {
 	case tokenNot:
 		return func(c *Call) Value { return Bool(!of(c).Truth()) }
 	case '-':
-		site := b.site(e.line, name(e.of), operand{})
+		site := b.site(e.line, operandOf(e.of), operand{})
 		return func(c *Call) Value {
 			v := of(c)
 			if v.isNumber() {
@@ -200,7 +199,7 @@ func (b *builder) unary(e *unary) eval {
 			return c.negate(site, v)
 		}
 	}
-	site := b.site(e.line, name(e.of), operand{})
+	site := b.site(e.line, operandOf(e.of), operand{})
 	b.weight += weightOfLength
 	return func(c *Call) Value {
 		v := of(c)
@@ -211,7 +210,7 @@ func (b *builder) unary(e *unary) eval {
 			return Int(len(v.str().text))
 		}
 		c.site = site
-		c.at()
+		c.setCurrent()
 		f := c.metatable(v).event(eventLen)
 		if f.IsNil() {
 			c.failOperand("get length of", c.fn.proto.sites[site].what, v)
@@ -222,7 +221,7 @@ func (b *builder) unary(e *unary) eval {
 
 func (c *Call) negate(site int32, v Value) Value {
 	c.site = site
-	c.at()
+	c.setCurrent()
 	if f, ok := c.ToNumber(v); ok {
 		return Number(-f)
 	}

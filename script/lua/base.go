@@ -16,9 +16,9 @@ func (s *State) AddBase() {
 		Entry{"pcall", basePcall}, Entry{"rawequal", baseRawEqual}, Entry{"rawget", baseRawGet}, Entry{"rawset", baseRawSet},
 		Entry{"select", baseSelect}, Entry{"setmetatable", baseSetMetatable}, Entry{"tonumber", baseToNumber}, Entry{"tostring", baseToString},
 		Entry{"type", baseType}, Entry{"unpack", baseUnpack}, Entry{"xpcall", baseXpcall})
-	s.globals.GetText("next").fn().walk = walksKeys
-	next, step := s.globals.GetText("next"), s.NewFunction(baseStep)
-	step.fn().walk = walksArray
+	s.globals.GetText("next").fn().iterator = iteratesKeys
+	next, step := s.globals.GetText("next"), s.NewFunction(ipairsIterator)
+	step.fn().iterator = iteratesArray
 	s.globals.SetText("ipairs", s.NewFunction(func(c *Call) { c.Return(step, c.Table(1).Value(), Int(0)) }))
 	s.globals.SetText("pairs", s.NewFunction(func(c *Call) { c.Return(next, c.Table(1).Value(), Nil) }))
 	coroutines := s.NewTable(0, 0)
@@ -39,19 +39,18 @@ func baseError(c *Call) {
 	v := c.Arg(1)
 	level := c.OptInt(2, 1)
 	if text, ok := c.ToText(v); ok && level > 0 {
-		c.Take(len(text))
-		v = c.NewString(c.above(level) + text)
+		c.GrowStrict(len(text))
+		v = c.NewString(c.callerLocation(level) + text)
 	}
 	c.Throw(v)
 }
 
-// above returns the place of a call that many levels further out, as error texts begin with it. It is empty for a function that was
-// replaced by a tail call.
-func (c *Call) above(level int) string {
-	c.Work(min(level, c.depth))
+// callerLocation returns the error prefix for the call that is level frames up the stack. It is empty for a function that was replaced by a tail call.
+func (c *Call) callerLocation(level int) string {
+	c.ChargeStrict(min(level, c.depth))
 	at := c
 	for ; level > 0; level-- {
-		skip := int(at.tails)
+		skip := int(at.tailCalls)
 		if at.isLibrary() {
 			skip = 0
 		}
@@ -63,7 +62,7 @@ func (c *Call) above(level int) string {
 			return ""
 		}
 	}
-	return at.place()
+	return at.location()
 }
 
 func baseNext(c *Call) {
@@ -72,7 +71,7 @@ func baseNext(c *Call) {
 	if !ok {
 		c.fail("invalid key to 'next'")
 	}
-	key, value, _ := c.follow(t, at)
+	key, value, _ := c.nextEntry(t, at)
 	if key.IsNil() {
 		c.Return(Nil)
 		return
@@ -80,8 +79,8 @@ func baseNext(c *Call) {
 	c.Return(key, value)
 }
 
-// baseStep is the iterator that ipairs returns.
-func baseStep(c *Call) {
+// ipairsIterator is the iterator that ipairs returns.
+func ipairsIterator(c *Call) {
 	i := c.Int(2) + 1
 	if v := c.Table(1).GetInt(i); !v.IsNil() {
 		c.Return(Int(i), v)
@@ -186,10 +185,10 @@ func baseUnpack(c *Call) {
 	for i := from; i <= to; i++ {
 		c.out = append(c.out, t.GetInt(i))
 	}
-	c.giveOut()
+	c.returnOut()
 }
 
-// baseCollect replies as if it had collected garbage. Go does that by itself.
+// baseCollect pretends to collect garbage. Go's collector does the real work.
 func baseCollect(c *Call) {
 	option := c.OptText(1, "collect")
 	c.OptInt(2, 0)
@@ -197,7 +196,7 @@ func baseCollect(c *Call) {
 	case "collect", "stop", "restart":
 		c.Return(Int(0))
 	case "count":
-		bytes := c.made + c.given - c.room
+		bytes := c.allocatedBefore + c.initialBudget - c.allocBudget
 		c.Return(Number(float64(bytes) / 1024))
 	case "step":
 		c.Return(True)
@@ -209,6 +208,6 @@ func baseCollect(c *Call) {
 }
 
 func baseInfo(c *Call) {
-	bytes := c.made + c.given - c.room
+	bytes := c.allocatedBefore + c.initialBudget - c.allocBudget
 	c.Return(Int(int(bytes / 1024)))
 }

@@ -5,21 +5,20 @@ import (
 	"strings"
 )
 
-// Protect calls f, and returns the error that a script or a library function raised in it. Passed limits and faults of the program pass
-// through. Libraries with a pcall of their own need it, such as Redis'.
+// Protect calls f, and returns any error that a script or a library function raised in it. Exceeded limits and Go panics propagate. It is for libraries that have their own pcall, such as Redis'.
 func (c *Call) Protect(f Value, args ...Value) (results []Value, err *Error) {
 	s, levels := c.State, c.levels
 	s.Charge(stepsProtected)
 	defer func() {
 		e, ok := s.raised.(*Error)
 		if !ok {
-			return // no error, a passed limit, or a fault of the program
+			return // no error, an exceeded limit, or a Go panic
 		}
 		recover()
 		unwound := max(s.top.height-c.height, 0)
 		s.raised, s.levels, s.top = nil, levels, c
 		err = e
-		s.Work(unwound * workOfUnwind)
+		s.ChargeStrict(unwound * workOfUnwind)
 	}()
 	return s.invoke(f, args...).values(), nil
 }
@@ -33,7 +32,7 @@ func basePcall(c *Call) {
 		return
 	}
 	c.out = append(append(c.out[:0], True), results...)
-	c.giveOut()
+	c.returnOut()
 }
 
 func baseXpcall(c *Call) {
@@ -41,7 +40,7 @@ func baseXpcall(c *Call) {
 	results, err := c.Protect(c.args[0])
 	if err == nil {
 		c.out = append(append(c.out[:0], True), results...)
-		c.giveOut()
+		c.returnOut()
 		return
 	}
 	c.Charge(stepsCaught)
@@ -81,17 +80,17 @@ func baseLoad(c *Call) {
 		if s == "" {
 			break
 		}
-		c.Work(len(s) / bytesAStep)
+		c.ChargeStrict(len(s) / scanBytesPerStep)
 		c.Grow(len(s))
 		b.WriteString(s)
-		c.Hold(b.Len())
+		c.Pin(b.Len())
 	}
 	c.load(source, b.String())
 }
 
 const (
 	stepsPerSourceByte = 5
-	bytesPerSourceByte = 30 // that a compiled text takes for each byte of its source
+	bytesPerSourceByte = 30 // memory of the compiled code
 )
 
 func (c *Call) load(source, text string) {
@@ -111,10 +110,10 @@ func (c *Call) load(source, text string) {
 	c.Return(f)
 }
 
-// loadMetered is load by the strict rules, which charge while the text is compiled.
+// loadMetered is load under the strict rules, which charge while the text is compiled.
 func (c *Call) loadMetered(source, text string) {
-	c.HoldAll()
-	code := &loaded{}
+	c.PinAll()
+	code := &loadedCode{}
 	u := unit{source: source, loaded: code, meter: func(steps, bytes int) {
 		c.Charge(steps)
 		c.Grow(bytes)
@@ -144,7 +143,7 @@ func baseToNumber(c *Call) {
 	if base < 2 || base > 36 {
 		c.ArgError(2, "base out of range")
 	}
-	c.Work(workOfInteger + 2*len(text))
+	c.ChargeStrict(workOfInteger + 2*len(text))
 	if f, ok := parseInteger(text, base); ok {
 		c.Return(Number(f))
 		return

@@ -25,7 +25,7 @@ func coResume(c *Call) {
 		return
 	}
 	c.out = append(append(c.out[:0], True), values...)
-	c.giveOut()
+	c.returnOut()
 }
 
 // enterThread resumes a thread, or returns an error if it cannot be resumed.
@@ -50,7 +50,7 @@ func coWrap(c *Call) {
 		}
 		v := err.Value
 		if text, ok := c.ToText(v); ok {
-			v = c.NewString(c.prev.place() + text)
+			v = c.NewString(c.prev.location() + text)
 		}
 		c.Throw(v)
 	}, t.value()))

@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// processorTime returns the processor time that the process has used, in nanoseconds. It is more reliable than the clock while other
-// programs run.
-func processorTime(b *testing.B) float64 {
+// cpuTime returns the CPU time that the process has used, in nanoseconds. It is more reliable than the clock while other programs run.
+func cpuTime(b *testing.B) float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		b.Fatal(err)
@@ -68,13 +67,13 @@ func BenchmarkScripts(b *testing.B) {
 			}
 			f := s.Load(chunk)
 			b.ReportAllocs()
-			before := processorTime(b)
+			before := cpuTime(b)
 			for b.Loop() {
 				if _, err := s.Run(f, DefaultLimits); err != nil {
 					b.Fatal(err)
 				}
 			}
-			b.ReportMetric((processorTime(b)-before)/float64(b.N), "cpu-ns/op")
+			b.ReportMetric((cpuTime(b)-before)/float64(b.N), "cpu-ns/op")
 		})
 	}
 }

@@ -5,35 +5,35 @@ import "strings"
 // Buffer builds a string piece by piece. It charges for memory before it allocates it.
 type Buffer struct {
 	*Call
-	Bytes   []byte // after Room, callers may append to it
-	charged int
-	beside  int // bytes that the function holds in addition
+	Bytes      []byte // after Reserve, callers may append to it
+	charged    int
+	extraBytes int // other memory that the function holds
 }
 
-// bytesMadePerStep is less than bytesPerStep, since the smaller buffers before the last one had to be filled too.
-const bytesMadePerStep = 8
+// bufferBytesPerStep is less than bytesPerStep, since the smaller buffers before the last one had to be filled too.
+const bufferBytesPerStep = 8
 
 const (
 	bufferMin   = 64 // size of a buffer when it first grows
-	bufferSpare = 32 // a string may have this much unused room, in addition to half of its length
+	bufferSpare = 32 // a string may have this much unused capacity, plus half of its length
 )
 
-// NewBuffer returns an empty one.
+// NewBuffer returns an empty Buffer.
 func (c *Call) NewBuffer() Buffer { return Buffer{Call: c} }
 
-// Room makes sure that n more bytes fit.
-func (b *Buffer) Room(n int) {
+// Reserve makes sure that n more bytes fit.
+func (b *Buffer) Reserve(n int) {
 	if need := len(b.Bytes) + n; need > b.charged {
 		if b.charged > 0 {
 			need = max(need, 2*b.charged, bufferMin)
 		}
-		b.Hold(b.beside + b.charged)
+		b.Pin(b.extraBytes + b.charged)
 		b.Grow(need - b.charged)
-		b.Charge((need - b.charged) / bytesMadePerStep)
-		b.fresh(3 * b.charged) // the buffer doubles, and the earlier one is copied
+		b.Charge((need - b.charged) / bufferBytesPerStep)
+		b.chargeAlloc(3 * b.charged) // the buffer doubles, and the earlier one is copied
 		b.charged = need
 		if b.limits.Strict {
-			b.Hold(b.beside + need)
+			b.Pin(b.extraBytes + need)
 		}
 		b.Bytes = append(make([]byte, 0, need), b.Bytes...)
 	}
@@ -41,36 +41,35 @@ func (b *Buffer) Room(n int) {
 
 // Add adds a text.
 func (b *Buffer) Add(s string) {
-	b.Room(len(s))
+	b.Reserve(len(s))
 	b.Bytes = append(b.Bytes, s...)
 }
 
 // AddByte adds a byte.
 func (b *Buffer) AddByte(c byte) {
-	b.Room(1)
+	b.Reserve(1)
 	b.Bytes = append(b.Bytes, c)
 }
 
-// Value is the string. The buffer must not be used any more.
+// Value returns the string. The buffer must not be used afterwards.
 func (b *Buffer) Value() Value {
 	b.Charge(stepsNewString)
 	b.Grow(bytesString)
-	return newString(fitted(b.Bytes))
+	return newString(compactString(b.Bytes))
 }
 
-// fitted is textOf, but makes a copy if b has much unused room, for which the string would not count.
-func fitted(b []byte) string {
+// compactString is textOf, but copies b if it has much unused capacity, which would not be counted for the string.
+func compactString(b []byte) string {
 	if cap(b)-len(b) > len(b)/2+bufferSpare {
 		return string(b)
 	}
 	return textOf(b)
 }
 
-// NewPart makes a string from a part of another one. It copies the part, which would otherwise keep the whole string in memory, and count
-// only for its own length.
-func (s *State) NewPart(text string) Value {
+// NewSubstring creates a string from a part of another one. It copies the part, which would otherwise keep the whole string in memory while counting only its own length.
+func (s *State) NewSubstring(text string) Value {
 	s.Charge(stepsNewString + len(text)/bytesPerStep)
 	s.Grow(bytesString + len(text))
-	s.copies(len(text))
+	s.chargeCopy(len(text))
 	return newString(strings.Clone(text))
 }

@@ -2,17 +2,16 @@ package lua
 
 import "fmt"
 
-// A Function is a function of a library, as scripts call it. It reads its arguments from c, counted from 1 as scripts do, and ends with
-// c.Return, or without it if it returns nothing. Errors are raised, not returned.
+// A Function is a library function that scripts can call. It reads its arguments from c, numbered from 1 as in Lua, and sets its results, if any, with c.Return. Errors are raised, not returned.
 type Function func(c *Call)
 
 // Len is the number of arguments.
 func (c *Call) Len() int { return len(c.args) }
 
-// Args are the arguments. The slice is good until the function returns.
+// Args returns the arguments. The slice is valid until the function returns.
 func (c *Call) Args() []Value { return c.args }
 
-// Arg is an argument, or nil if there are fewer.
+// Arg returns an argument, or Nil if it is missing.
 func (c *Call) Arg(i int) Value {
 	if i > len(c.args) {
 		return Nil
@@ -20,7 +19,7 @@ func (c *Call) Arg(i int) Value {
 	return c.args[i-1]
 }
 
-// Any is an argument that must be there, even if it is nil.
+// Any returns an argument that must be present, but may be nil.
 func (c *Call) Any(i int) Value {
 	if i > len(c.args) {
 		c.ArgError(i, "value expected")
@@ -38,9 +37,9 @@ func (c *Call) Text(i int) string {
 }
 
 // OptText is Text with a default for a missing argument or nil.
-func (c *Call) OptText(i int, otherwise string) string {
+func (c *Call) OptText(i int, fallback string) string {
 	if c.Arg(i).IsNil() {
-		return otherwise
+		return fallback
 	}
 	return c.Text(i)
 }
@@ -58,9 +57,9 @@ func (c *Call) Number(i int) float64 {
 }
 
 // OptNumber is Number with a default for a missing argument or nil.
-func (c *Call) OptNumber(i int, otherwise float64) float64 {
+func (c *Call) OptNumber(i int, fallback float64) float64 {
 	if c.Arg(i).IsNil() {
-		return otherwise
+		return fallback
 	}
 	return c.Number(i)
 }
@@ -69,9 +68,9 @@ func (c *Call) OptNumber(i int, otherwise float64) float64 {
 func (c *Call) Int(i int) int { return ToInt(c.Number(i)) }
 
 // OptInt is Int with a default for a missing argument or nil.
-func (c *Call) OptInt(i, otherwise int) int {
+func (c *Call) OptInt(i, fallback int) int {
 	if c.Arg(i).IsNil() {
-		return otherwise
+		return fallback
 	}
 	return c.Int(i)
 }
@@ -90,7 +89,7 @@ func (c *Call) Want(i int, kind Kind) Value {
 
 // Return sets what the function returns. A second call replaces the first.
 func (c *Call) Return(values ...Value) {
-	if c.count = len(values); c.count == 1 {
+	if c.resultCount = len(values); c.resultCount == 1 {
 		c.first[0] = values[0]
 		return
 	}
@@ -99,16 +98,16 @@ func (c *Call) Return(values ...Value) {
 
 func (c *Call) returnSeveral(values []Value) {
 	c.out = append(c.out[:0], values...)
-	c.giveOut()
+	c.returnOut()
 }
 
 // Push adds to what the function returns, for results that come one by one.
 func (c *Call) Push(v Value) {
-	if c.count <= 1 {
-		c.out = append(c.out[:0], c.first[:c.count]...)
+	if c.resultCount <= 1 {
+		c.out = append(c.out[:0], c.first[:c.resultCount]...)
 	}
 	c.out = append(c.out, v)
-	c.give(c.out)
+	c.setResults(c.out)
 }
 
 // ArgError raises "bad argument #i to 'name' (text)", with the name by which the script called the function. It does not return.
@@ -134,20 +133,19 @@ func (c *Call) TypeError(i int, expected string) {
 	c.ArgError(i, expected+" expected, got "+got)
 }
 
-// Errorf raises a text with the position of the script in front, such as "user_script:1: ". It does not return.
+// Errorf raises a message prefixed with the script's position, such as "user_script:1: ". It does not return.
 func (c *Call) Errorf(format string, args ...any) {
-	c.Work(workOfError) // for its text
+	c.ChargeStrict(workOfError) // for its text
 	for _, a := range args {
 		if text, ok := a.(string); ok {
-			c.Work(len(text) / bytesAStep)
-			c.Take(2 * len(text)) // Sprintf copies it twice
+			c.ChargeStrict(len(text) / scanBytesPerStep)
+			c.GrowStrict(2 * len(text)) // Sprintf copies it twice
 		}
 	}
-	c.Throw(c.NewString(c.prev.place() + fmt.Sprintf(format, args...)))
+	c.Throw(c.NewString(c.prev.location() + fmt.Sprintf(format, args...)))
 }
 
-// Invoke calls a value and returns its results. The value may be a table with __call. The results are valid until the next call of any
-// function. Errors pass through.
+// Invoke calls a value and returns its results. The value may be a table with __call. The results are valid until the next call of any function. Errors propagate.
 func (s *State) Invoke(f Value, args ...Value) []Value { return s.invoke(f, args...).values() }
 
 // invoke calls back from Go, and returns the call that holds the results.

@@ -25,7 +25,7 @@ func (b *builder) condition(e expression) test {
 			return b.comparison(e)
 		}
 	}
-	if r, ok := plain(e); ok {
+	if r, ok := localRegister(e); ok {
 		return func(c *Call) bool { return c.regs[r].Truth() }
 	}
 	v := b.expression(e)
@@ -34,29 +34,29 @@ func (b *builder) condition(e expression) test {
 
 func (b *builder) comparison(e *binary) test {
 	site := b.site(e.line, operand{}, operand{})
-	r, leftPlain := plain(e.left)
-	k, rightFixed := b.fixed(e.right)
+	r, leftPlain := localRegister(e.left)
+	k, rightFixed := b.constantOf(e.right)
 	if leftPlain && rightFixed {
-		return comparisonFixed(e.op, r, k, site)
+		return comparisonLocalConst(e.op, r, k, site)
 	}
 	left, right := b.pair(e.left, e.right)
 	switch e.op {
 	case tokenEq:
-		return func(c *Call) bool { x, y := both(c, left, right); return c.equal(site, x, y) }
+		return func(c *Call) bool { x, y := evalPair(c, left, right); return c.equal(site, x, y) }
 	case tokenNe:
-		return func(c *Call) bool { x, y := both(c, left, right); return !c.equal(site, x, y) }
+		return func(c *Call) bool { x, y := evalPair(c, left, right); return !c.equal(site, x, y) }
 	case '<':
-		return func(c *Call) bool { x, y := both(c, left, right); return c.less(site, x, y) }
+		return func(c *Call) bool { x, y := evalPair(c, left, right); return c.less(site, x, y) }
 	case '>':
-		return func(c *Call) bool { x, y := both(c, left, right); return c.less(site, y, x) }
+		return func(c *Call) bool { x, y := evalPair(c, left, right); return c.less(site, y, x) }
 	case tokenLe:
-		return func(c *Call) bool { x, y := both(c, left, right); return c.atMost(site, x, y) }
+		return func(c *Call) bool { x, y := evalPair(c, left, right); return c.lessOrEqual(site, x, y) }
 	}
-	return func(c *Call) bool { x, y := both(c, left, right); return c.atMost(site, y, x) }
+	return func(c *Call) bool { x, y := evalPair(c, left, right); return c.lessOrEqual(site, y, x) }
 }
 
-// comparisonFixed compares a local with a constant.
-func comparisonFixed(op token, r uint8, k Value, site int32) test {
+// comparisonLocalConst compares a local with a constant.
+func comparisonLocalConst(op token, r uint8, k Value, site int32) test {
 	n := k.float()
 	if !k.isNumber() {
 		n = 0
@@ -79,9 +79,9 @@ func comparisonFixed(op token, r uint8, k Value, site int32) test {
 	case '>':
 		return func(c *Call) bool { return c.less(site, k, c.regs[r]) }
 	case tokenLe:
-		return func(c *Call) bool { return c.atMost(site, c.regs[r], k) }
+		return func(c *Call) bool { return c.lessOrEqual(site, c.regs[r], k) }
 	}
-	return func(c *Call) bool { return c.atMost(site, k, c.regs[r]) }
+	return func(c *Call) bool { return c.lessOrEqual(site, k, c.regs[r]) }
 }
 
 func (c *Call) equal(site int32, a, b Value) bool {
@@ -95,7 +95,7 @@ func (c *Call) equal(site int32, a, b Value) bool {
 		return false
 	}
 	c.site = site
-	c.at()
+	c.setCurrent()
 	return c.Equal(a, b)
 }
 
@@ -104,30 +104,30 @@ func (c *Call) less(site int32, a, b Value) bool {
 		return a.float() < b.float()
 	}
 	c.site = site
-	c.at()
+	c.setCurrent()
 	return c.Less(a, b)
 }
 
-func (c *Call) atMost(site int32, a, b Value) bool {
+func (c *Call) lessOrEqual(site int32, a, b Value) bool {
 	if a.isNumber() && b.isNumber() {
 		return a.float() <= b.float()
 	}
 	c.site = site
-	c.at()
-	return c.State.atMost(a, b)
+	c.setCurrent()
+	return c.State.lessOrEqual(a, b)
 }
 
 const (
-	comparedFree    = 256 // bytes of strings that are compared without a charge
-	comparedPerStep = 64
+	freeCompareBytes    = 256 // bytes of strings that are compared without a charge
+	compareBytesPerStep = 64
 
-	comparedFarPerStep = 32 // in addition, for keys beyond bytesCached
+	uncachedCompareBytesPerStep = 32 // in addition, for keys beyond bytesCached
 )
 
 // equalTexts charges for long strings of equal length: only those have to be read.
 func (s *State) equalTexts(a, b *str) bool {
-	if n := len(a.text); a != b && n == len(b.text) && n > comparedFree {
-		s.Charge(n / comparedPerStep)
+	if n := len(a.text); a != b && n == len(b.text) && n > freeCompareBytes {
+		s.Charge(n / compareBytesPerStep)
 	}
 	return a.equal(b)
 }
@@ -143,7 +143,7 @@ func (s *State) Equal(a, b Value) bool {
 	if !a.isTable() || !b.isTable() {
 		return false
 	}
-	f := s.comparer(a, b, eventEq)
+	f := s.sharedMetamethod(a, b, eventEq)
 	return !f.IsNil() && s.invoke1(f, a, b).Truth()
 }
 
@@ -157,7 +157,7 @@ func (s *State) Less(a, b Value) bool {
 		return a.str().text < b.str().text
 	}
 	if a.Kind() == b.Kind() {
-		if f := s.comparer(a, b, eventLt); !f.IsNil() {
+		if f := s.sharedMetamethod(a, b, eventLt); !f.IsNil() {
 			return s.invoke1(f, a, b).Truth()
 		}
 	}
@@ -165,8 +165,8 @@ func (s *State) Less(a, b Value) bool {
 	return false
 }
 
-// atMost is a <= b, with metamethods. Without __le, it is the opposite of b < a.
-func (s *State) atMost(a, b Value) bool {
+// lessOrEqual is a <= b, with metamethods. Without __le, it is the opposite of b < a.
+func (s *State) lessOrEqual(a, b Value) bool {
 	if a.isNumber() && b.isNumber() {
 		return a.float() <= b.float()
 	}
@@ -175,10 +175,10 @@ func (s *State) atMost(a, b Value) bool {
 		return a.str().text <= b.str().text
 	}
 	if a.Kind() == b.Kind() {
-		if f := s.comparer(a, b, eventLe); !f.IsNil() {
+		if f := s.sharedMetamethod(a, b, eventLe); !f.IsNil() {
 			return s.invoke1(f, a, b).Truth()
 		}
-		if f := s.comparer(a, b, eventLt); !f.IsNil() {
+		if f := s.sharedMetamethod(a, b, eventLt); !f.IsNil() {
 			return !s.invoke1(f, b, a).Truth()
 		}
 	}
@@ -186,12 +186,12 @@ func (s *State) atMost(a, b Value) bool {
 	return false
 }
 
-// comparer returns the metamethod if both values have the same one.
-func (s *State) comparer(a, b Value, e event) Value {
+// sharedMetamethod returns the metamethod if both values have the same one.
+func (s *State) sharedMetamethod(a, b Value, e event) Value {
 	f := s.metatable(a).event(e)
-	s.Work(2 * workOfProbe)
+	s.ChargeStrict(2 * workOfProbe)
 	if text, ok := f.Text(); ok {
-		s.Work(len(text) / comparedPerStep)
+		s.ChargeStrict(len(text) / compareBytesPerStep)
 	}
 	if f.IsNil() || !RawEqual(f, s.metatable(b).event(e)) {
 		return Nil

@@ -6,31 +6,31 @@ import "fmt"
 // calling a function that was made for its operands is faster than decoding an instruction.
 
 type (
-	eval   func(c *Call) Value   // an expression's value
-	test   func(c *Call) bool    // whether the expression is true
-	spread func(c *Call) []Value // all its values, valid until the next call of any function
-	exec   func(c *Call) signal  // a statement
+	eval      func(c *Call) Value       // an expression's value
+	test      func(c *Call) bool        // whether the expression is true
+	evalMulti func(c *Call) []Value     // all its values, valid until the next call of any function
+	exec      func(c *Call) controlFlow // a statement
 )
 
-// signal is how a statement ended.
-type signal uint8
+// controlFlow says how a statement ended.
+type controlFlow uint8
 
 const (
-	next     signal = iota // go on with the next statement
-	broken                 // leave the loop
-	returned               // the results are in the Call
-	tail                   // call Call.first with Call.results in place of this function
+	flowNext     controlFlow = iota // continue with the next statement
+	flowBreak                       // leave the loop
+	flowReturn                      // the results are in the Call
+	flowTailCall                    // call Call.first with Call.results instead of this function
 )
 
 // builder compiles one function.
 type builder struct {
-	unit   *unit
-	proto  *proto
-	free   int // the first register that is not in use
-	nodes  int // compiled so far
-	weight int // of the code so far: see weightPerStep
-	depth  int // nodes around the one that is being compiled
-	zero   Value
+	unit    *unit
+	proto   *proto
+	freeReg int // the first register that is not in use
+	nodes   int // compiled so far
+	weight  int // of the code so far: see weightPerStep
+	depth   int // nesting depth of the node that is being compiled
+	zero    Value
 }
 
 func compile(u *unit, f *body) *proto {
@@ -42,9 +42,9 @@ func compile(u *unit, f *body) *proto {
 	p.sites = append(p.sites, site{line: int32(f.line)})
 	for _, u := range f.upvalues {
 		if u.local != nil {
-			p.captures = append(p.captures, capturer{true, u.local.reg})
+			p.captures = append(p.captures, upvalueSource{true, u.local.reg})
 		} else {
-			p.captures = append(p.captures, capturer{false, u.index})
+			p.captures = append(p.captures, upvalueSource{false, u.index})
 		}
 	}
 	for _, l := range f.params {
@@ -59,7 +59,7 @@ func compile(u *unit, f *body) *proto {
 			p.boxed = append(p.boxed, uint8(r))
 		}
 	}
-	p.sites[0].live = int32(b.free)
+	p.sites[0].live = int32(b.freeReg)
 	p.run = b.block(f.block)
 	p.price = price{stepsCall + int64(b.nodes/nodesPerStep), stepsCall + int64((b.weight+p.params)/weightPerStep)}
 	f.compiled = p
@@ -68,30 +68,30 @@ func compile(u *unit, f *body) *proto {
 
 // bind gives a local the next register.
 func (b *builder) bind(l *local) {
-	l.reg = b.take(1)
+	l.reg = b.allocRegs(1)
 	if l.captured {
 		b.weight += weightOfCell
 	}
 }
 
-// take returns the first of n new registers.
-func (b *builder) take(n int) int {
-	at := b.free
-	b.free += n
-	if b.free > registersMax {
+// allocRegs returns the first of n new registers.
+func (b *builder) allocRegs(n int) int {
+	at := b.freeReg
+	b.freeReg += n
+	if b.freeReg > registersMax {
 		panic(&SyntaxError{fmt.Sprintf("%s:%d: function or expression too complex", shownSource(b.unit.source), b.proto.sites[len(b.proto.sites)-1].line)})
 	}
 	return at
 }
 
-// site notes a place in the source. Code that may fail there first stores the place's number in Call.site.
+// site records a position in the source and returns its index. Code that may fail there first stores the index in Call.site.
 func (b *builder) site(line int, what, other operand) int32 {
-	b.proto.sites = append(b.proto.sites, site{int32(line), int32(b.free), what, other})
+	b.proto.sites = append(b.proto.sites, site{int32(line), int32(b.freeReg), what, other})
 	return int32(len(b.proto.sites) - 1)
 }
 
-// name is how error texts call a value.
-func name(e expression) operand {
+// operandOf returns the name that error messages use for a value.
+func operandOf(e expression) operand {
 	switch e := e.(type) {
 	case *localRef:
 		return operand{"local", e.local.name}
@@ -105,7 +105,7 @@ func name(e expression) operand {
 		}
 		return operand{"field", "?"}
 	case *single:
-		return name(e.of)
+		return operandOf(e.of)
 	}
 	return operand{}
 }
@@ -123,30 +123,30 @@ func (b *builder) nested() func() {
 	}
 }
 
-// quiet reports whether an expression neither runs other code nor allocates memory. Then values that are held meanwhile need no register.
-func quiet(e expression) bool {
+// isPure reports whether an expression neither runs other code nor allocates memory. Values that wait while it is evaluated then need no register.
+func isPure(e expression) bool {
 	switch e := e.(type) {
 	case *constant, *localRef, *upvalue, *dots:
 		return true
 	case *single:
-		return quiet(e.of)
+		return isPure(e.of)
 	}
 	return false
 }
 
-// plain returns the register of a local that is not captured.
-func plain(e expression) (r uint8, ok bool) {
+// localRegister returns the register of a local that is not captured.
+func localRegister(e expression) (r uint8, ok bool) {
 	switch e := e.(type) {
 	case *localRef:
 		return uint8(e.local.reg), !e.local.captured
 	case *single:
-		return plain(e.of)
+		return localRegister(e.of)
 	}
 	return 0, false
 }
 
-// fixed returns the value of a constant. In Lua 5.1, 0 and -0 share one constant within a function: the first of them.
-func (b *builder) fixed(e expression) (v Value, ok bool) {
+// constantOf returns the value of a constant. In Lua 5.1, 0 and -0 share one constant within a function: the first of them.
+func (b *builder) constantOf(e expression) (v Value, ok bool) {
 	c, ok := e.(*constant)
 	if !ok {
 		return Nil, false
@@ -160,8 +160,8 @@ func (b *builder) fixed(e expression) (v Value, ok bool) {
 	return b.zero, true
 }
 
-// several reports whether an expression may have any number of values.
-func several(e expression) bool {
+// isMultiValue reports whether an expression may have any number of values.
+func isMultiValue(e expression) bool {
 	switch e.(type) {
 	case *call, *dots:
 		return true

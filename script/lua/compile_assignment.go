@@ -7,34 +7,34 @@ func (b *builder) assignment(s *assignment) exec {
 	if len(s.targets) == 1 && len(s.values) == 1 {
 		return b.assignOne(s.targets[0], s.values[0], s.line)
 	}
-	// First come the tables and keys of the targets, then the values, then the assignments from the last to the first.
-	free := b.free
-	defer func() { b.free = free }()
+	// The order is: the tables and keys of the targets, then the values, then the assignments from last to first.
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	var prepare []exec
 	for _, t := range s.targets {
 		if x, ok := t.(*index); ok {
-			prepare = append(prepare, b.into(b.free, x.object))
-			b.take(1)
-			prepare = append(prepare, b.into(b.free, x.key))
-			b.take(1)
+			prepare = append(prepare, b.into(b.freeReg, x.object))
+			b.allocRegs(1)
+			prepare = append(prepare, b.into(b.freeReg, x.key))
+			b.allocRegs(1)
 		}
 	}
-	at := b.free
+	at := b.freeReg
 	values := b.list(s.values, len(s.targets))
-	b.take(len(s.targets))
+	b.allocRegs(len(s.targets))
 	b.weight += len(s.targets)
 	stores, r := make([]store, len(s.targets)), uint8(free)
 	for i, t := range s.targets {
 		if x, ok := t.(*index); ok {
 			object, key := r, r+1
 			r += 2
-			site := b.site(s.line, name(x.object), operand{})
+			site := b.site(s.line, operandOf(x.object), operand{})
 			stores[i] = func(c *Call, v Value) { c.set(site, c.regs[object], c.regs[key], v) }
 		} else {
 			stores[i] = b.store(t, s.line)
 		}
 	}
-	return func(c *Call) signal {
+	return func(c *Call) controlFlow {
 		for _, p := range prepare {
 			p(c)
 		}
@@ -42,7 +42,7 @@ func (b *builder) assignment(s *assignment) exec {
 		for i := len(stores) - 1; i >= 0; i-- {
 			stores[i](c, c.regs[uint8(at+i)])
 		}
-		return next
+		return flowNext
 	}
 }
 
@@ -65,8 +65,8 @@ func (b *builder) store(target expression, line int) store {
 }
 
 func (b *builder) assignOne(target, value expression, line int) exec {
-	if r, ok := plain(target); ok {
-		if run := b.count(r, value); run != nil {
+	if r, ok := localRegister(target); ok {
+		if run := b.increment(r, value); run != nil {
 			return run
 		}
 		return b.into(int(r), value)
@@ -75,40 +75,40 @@ func (b *builder) assignOne(target, value expression, line int) exec {
 		return b.assignField(x, value, line)
 	}
 	v, put := b.expression(value), b.store(target, line)
-	return func(c *Call) signal { put(c, v(c)); return next }
+	return func(c *Call) controlFlow { put(c, v(c)); return flowNext }
 }
 
-// count compiles x = x + y, where y is a plain local or a number. Most loops have such a statement.
-func (b *builder) count(r uint8, value expression) exec {
+// increment compiles x = x + y, where y is an uncaptured local or a number. Most loops have such a statement.
+func (b *builder) increment(r uint8, value expression) exec {
 	e, ok := value.(*binary)
 	if !ok || e.op != '+' {
 		return nil
 	}
-	if l, ok := plain(e.left); !ok || l != r {
+	if l, ok := localRegister(e.left); !ok || l != r {
 		return nil
 	}
 	weight := b.weight
 	slow := b.expression(value)
 	b.weight = weight
-	if k, ok := b.fixed(e.right); ok && k.isNumber() {
+	if k, ok := b.constantOf(e.right); ok && k.isNumber() {
 		n := k.float()
-		return func(c *Call) signal {
+		return func(c *Call) controlFlow {
 			if x := &c.regs[r]; x.isNumber() {
 				x.setNumber(x.float() + n)
-				return next
+				return flowNext
 			}
 			c.regs[r] = slow(c)
-			return next
+			return flowNext
 		}
 	}
-	if o, ok := plain(e.right); ok {
-		return func(c *Call) signal {
+	if o, ok := localRegister(e.right); ok {
+		return func(c *Call) controlFlow {
 			if x, y := &c.regs[r], &c.regs[o]; x.isNumber() && y.isNumber() {
 				x.setNumber(x.float() + y.float())
-				return next
+				return flowNext
 			}
 			c.regs[r] = slow(c)
-			return next
+			return flowNext
 		}
 	}
 	return nil
@@ -116,51 +116,51 @@ func (b *builder) count(r uint8, value expression) exec {
 
 // assignField compiles object[key] = value.
 func (b *builder) assignField(x *index, value expression, line int) exec {
-	free := b.free
-	defer func() { b.free = free }()
-	object, objectPlain := plain(x.object)
-	if k, ok := b.fixed(x.key); ok && k.isString() {
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
+	object, objectPlain := localRegister(x.object)
+	if k, ok := b.constantOf(x.key); ok && k.isString() {
 		if objectPlain {
 			v := b.expression(value)
-			site := b.site(line, name(x.object), operand{})
-			return func(c *Call) signal {
+			site := b.site(line, operandOf(x.object), operand{})
+			return func(c *Call) controlFlow {
 				v := v(c)
 				c.setText(site, c.regs[object], k, v)
-				return next
+				return flowNext
 			}
 		}
 		o, v := b.pair(x.object, value)
-		site := b.site(line, name(x.object), operand{})
-		return func(c *Call) signal {
-			o, v := both(c, o, v)
+		site := b.site(line, operandOf(x.object), operand{})
+		return func(c *Call) controlFlow {
+			o, v := evalPair(c, o, v)
 			c.setText(site, o, k, v)
-			return next
+			return flowNext
 		}
 	}
-	key, keyPlain := plain(x.key)
+	key, keyPlain := localRegister(x.key)
 	if objectPlain && keyPlain {
 		v := b.expression(value)
-		site := b.site(line, name(x.object), operand{})
-		return func(c *Call) signal {
+		site := b.site(line, operandOf(x.object), operand{})
+		return func(c *Call) controlFlow {
 			v := v(c)
 			c.set(site, c.regs[object], c.regs[key], v)
-			return next
+			return flowNext
 		}
 	}
-	at := b.free
+	at := b.freeReg
 	first := b.into(at, x.object)
-	b.take(1)
+	b.allocRegs(1)
 	second := b.into(at+1, x.key)
-	b.take(1)
+	b.allocRegs(1)
 	v := b.expression(value)
-	site := b.site(line, name(x.object), operand{})
+	site := b.site(line, operandOf(x.object), operand{})
 	r := uint8(at)
-	return func(c *Call) signal {
+	return func(c *Call) controlFlow {
 		first(c)
 		second(c)
 		v := v(c)
 		c.set(site, c.regs[r], c.regs[r+1], v)
-		return next
+		return flowNext
 	}
 }
 
@@ -169,7 +169,7 @@ func (c *Call) setText(site int32, object, key, v Value) {
 	if object.isTable() {
 		if t := object.table(); !t.readOnly {
 			if p := t.lookup(key.str()); p != nil && (p.p != nil || t.meta == nil) {
-				t.lacks = 0
+				t.absentEvents = 0
 				*p = v
 				return
 			}
@@ -194,7 +194,7 @@ func (c *Call) set(site int32, object, key, v Value) {
 
 func (c *Call) setSlowly(site int32, object, key, v Value) {
 	c.site = site
-	c.at()
+	c.setCurrent()
 	if !object.isTable() && c.metatable(object).event(eventNewIndex).IsNil() {
 		c.failOperand("index", c.fn.proto.sites[site].what, object)
 	}

@@ -8,8 +8,8 @@ type caller func(c *Call) *Call
 // call compiles a call. The function goes into a register, and its arguments into the next ones, where the registers of the called function
 // begin.
 func (b *builder) call(e *call) caller {
-	free := b.free
-	defer func() { b.free = free }()
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	prepare, n, site := b.arguments(e)
 	at, first := uint8(free), free+1
 	if prepare.more != nil {
@@ -17,7 +17,7 @@ func (b *builder) call(e *call) caller {
 			prepare.run(c)
 			args, free := c.collect(site, first, n, prepare.more)
 			c.site = site
-			c.at()
+			c.setCurrent()
 			return c.callAny(c.regs[at], args, free)
 		}
 	}
@@ -45,17 +45,17 @@ func (b *builder) call(e *call) caller {
 	}
 }
 
-// preparation puts a function and its arguments into registers.
-type preparation struct {
+// callSetup puts a function and its arguments into registers.
+type callSetup struct {
 	at       int
 	function eval
-	self     func(c *Call) // for methods, in place of function: sets two registers
+	self     func(c *Call) // for methods, instead of function: sets two registers
 	args     []eval
-	first    int    // the register of args[0]
-	more     spread // the last argument, if it may have several values
+	first    int       // the register of args[0]
+	more     evalMulti // the last argument, if it may have several values
 }
 
-func (p *preparation) run(c *Call) {
+func (p *callSetup) run(c *Call) {
 	if p.self != nil {
 		p.self(c)
 	} else {
@@ -66,32 +66,31 @@ func (p *preparation) run(c *Call) {
 	}
 }
 
-// arguments compiles the function and the arguments of a call. It leaves their registers taken, and returns the number of arguments that
-// are in registers.
-func (b *builder) arguments(e *call) (p *preparation, n int, site int32) {
-	what := name(e.function)
+// arguments compiles the function and the arguments of a call. It leaves their registers allocated, and returns the number of arguments that are in registers.
+func (b *builder) arguments(e *call) (p *callSetup, n int, site int32) {
+	what := operandOf(e.function)
 	if e.method != nil {
 		what = operand{scopeMethod, e.method.text}
 	}
-	at := b.free
-	p = &preparation{at: at, first: at + 1}
+	at := b.freeReg
+	p = &callSetup{at: at, first: at + 1}
 	if e.method != nil {
 		p.self = b.method(e, at)
-		b.take(2)
+		b.allocRegs(2)
 		p.first++
 		n = 1
 	} else {
 		p.function = b.expression(e.function)
-		b.take(1)
+		b.allocRegs(1)
 	}
 	site = b.site(e.line, what, operand{})
 	for i, a := range e.args {
-		if i == len(e.args)-1 && several(a) {
-			p.more = b.all(a)
+		if i == len(e.args)-1 && isMultiValue(a) {
+			p.more = b.multiValue(a)
 			break
 		}
 		p.args = append(p.args, b.expression(a))
-		b.take(1)
+		b.allocRegs(1)
 		n++
 	}
 	return p, n, site
@@ -100,7 +99,7 @@ func (b *builder) arguments(e *call) (p *preparation, n int, site int32) {
 // method finds object:name, and puts the function and the object into registers.
 func (b *builder) method(e *call, at int) func(c *Call) {
 	object, key := b.expression(e.function), e.method
-	site := b.site(e.line, name(e.function), operand{})
+	site := b.site(e.line, operandOf(e.function), operand{})
 	return func(c *Call) {
 		o := object(c)
 		var f Value
@@ -109,7 +108,7 @@ func (b *builder) method(e *call, at int) func(c *Call) {
 		}
 		if f.p == nil {
 			c.site = site
-			c.at()
+			c.setCurrent()
 			f = c.index(o, key.value())
 		}
 		c.regs[uint8(at)], c.regs[uint8(at+1)] = f, o
@@ -117,24 +116,24 @@ func (b *builder) method(e *call, at int) func(c *Call) {
 }
 
 // collect joins the values of n registers and those that more returns. The registers from free on are unused then.
-func (c *Call) collect(site int32, from, n int, more spread) (values []Value, free int) {
+func (c *Call) collect(site int32, from, n int, more evalMulti) (values []Value, free int) {
 	further := more(c)
 	n += from
 	if end := n + len(further); end <= windowSize {
-		c.Work(len(further) / valuesPerStep)
+		c.ChargeStrict(len(further) / valuesPerStep)
 		copy(c.regs[n:], further)
 		return c.regs[from:end], end
 	}
-	values = append(append(c.spread[:0], c.regs[from:n]...), further...)
-	c.spread = values
+	values = append(append(c.argBuffer[:0], c.regs[from:n]...), further...)
+	c.argBuffer = values
 	c.site = site
-	c.at()
+	c.setCurrent()
 	c.Charge(len(values))
 	c.Grow(len(values) * bytesSlot)
 	return values, from
 }
 
-// function compiles the making of a function.
+// function compiles the creation of a closure.
 func (b *builder) function(e *body) eval {
 	p := compile(b.unit, e)
 	site := b.site(e.endLine, operand{}, operand{})
@@ -143,10 +142,10 @@ func (b *builder) function(e *body) eval {
 	return func(c *Call) Value {
 		s := c.State
 		c.site = site
-		c.at()
+		c.setCurrent()
 		s.Charge(stepsClosure)
 		s.Grow(size)
-		s.Take(bytesCell * len(p.captures))
+		s.GrowStrict(bytesCell * len(p.captures))
 		s.serial++
 		f := &function{header: header{kind: KindFunction}, serial: s.serial, proto: p}
 		if len(p.captures) > 0 {

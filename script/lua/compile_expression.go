@@ -5,7 +5,7 @@ func (b *builder) expression(e expression) eval {
 	defer b.nested()()
 	switch e := e.(type) {
 	case *constant:
-		v, _ := b.fixed(e)
+		v, _ := b.constantOf(e)
 		return func(*Call) Value { return v }
 	case *localRef:
 		r := uint8(e.local.reg)
@@ -32,7 +32,7 @@ func (b *builder) expression(e expression) eval {
 	case *call:
 		run := b.call(e)
 		return func(c *Call) Value { return run(c).first[0] }
-	case *chain:
+	case *concatChain:
 		return b.chain(e)
 	case *table:
 		return b.table(e)
@@ -67,28 +67,28 @@ func (b *builder) expression(e expression) eval {
 	panic("lua: an expression that the compiler does not know")
 }
 
-// all compiles an expression with any number of values.
-func (b *builder) all(e expression) spread {
+// multiValue compiles an expression with any number of values.
+func (b *builder) multiValue(e expression) evalMulti {
 	if c, ok := e.(*call); ok {
 		defer b.nested()()
 		run := b.call(c)
 		return func(c *Call) []Value { return run(c).values() }
 	}
-	return func(c *Call) []Value { return c.args } // the further arguments of the function
+	return func(c *Call) []Value { return c.args } // the function's varargs
 }
 
 // into compiles an expression whose value goes into a register.
 func (b *builder) into(r int, e expression) exec {
 	to := uint8(r)
 	b.weight++
-	if k, ok := b.fixed(e); ok {
-		return func(c *Call) signal { c.regs[to] = k; return next }
+	if k, ok := b.constantOf(e); ok {
+		return func(c *Call) controlFlow { c.regs[to] = k; return flowNext }
 	}
-	if from, ok := plain(e); ok {
-		return func(c *Call) signal { c.regs[to] = c.regs[from]; return next }
+	if from, ok := localRegister(e); ok {
+		return func(c *Call) controlFlow { c.regs[to] = c.regs[from]; return flowNext }
 	}
 	v := b.expression(e)
-	return func(c *Call) signal { c.regs[to] = v(c); return next }
+	return func(c *Call) controlFlow { c.regs[to] = v(c); return flowNext }
 }
 
 func (b *builder) global(e *global) eval {
@@ -101,24 +101,24 @@ func (b *builder) global(e *global) eval {
 			return v
 		}
 		c.site = site
-		c.at()
+		c.setCurrent()
 		return c.Index(t.value(), key.value())
 	}
 }
 
 func (b *builder) index(e *index) eval {
 	b.weight += weightOfLookup
-	site := b.site(e.line, name(e.object), operand{})
-	if k, ok := b.fixed(e.key); ok && k.isString() {
+	site := b.site(e.line, operandOf(e.object), operand{})
+	if k, ok := b.constantOf(e.key); ok && k.isString() {
 		return b.field(e, k.str(), site)
 	}
 	slow := func(c *Call, object, key Value) Value {
 		c.site = site
-		c.at()
+		c.setCurrent()
 		return c.index(object, key)
 	}
-	o, ok1 := plain(e.object)
-	k, ok2 := plain(e.key)
+	o, ok1 := localRegister(e.object)
+	k, ok2 := localRegister(e.key)
 	if ok1 && ok2 {
 		return func(c *Call) Value {
 			object, key := c.regs[o], c.regs[k]
@@ -133,7 +133,7 @@ func (b *builder) index(e *index) eval {
 	}
 	object, key := b.pair(e.object, e.key)
 	return func(c *Call) Value {
-		object, key := both(c, object, key)
+		object, key := evalPair(c, object, key)
 		if object.isTable() {
 			t := object.table()
 			if v := t.Get(key); v.p != nil || t.meta == nil {
@@ -148,10 +148,10 @@ func (b *builder) index(e *index) eval {
 func (b *builder) field(e *index, key *str, site int32) eval {
 	slow := func(c *Call, object Value) Value {
 		c.site = site
-		c.at()
+		c.setCurrent()
 		return c.index(object, key.value())
 	}
-	if r, ok := plain(e.object); ok {
+	if r, ok := localRegister(e.object); ok {
 		return func(c *Call) Value {
 			object := c.regs[r]
 			if object.isTable() {
@@ -176,47 +176,47 @@ func (b *builder) field(e *index, key *str, site int32) eval {
 	}
 }
 
-// held is a compiled operand whose value waits for that of the second operand.
-type held struct {
+// leftOperand is a compiled operand whose value must survive the evaluation of the right operand.
+type leftOperand struct {
 	value eval // nil for a local, which is read when the operation is done
-	keep  bool // keep the value in the register meanwhile, where the count of memory finds it
+	spill bool // store the value in reg in the meantime, where the memory count finds it
 	reg   uint8
 }
 
 // pair compiles two operands of one operation. As in Lua, a local is read last: in a + f() it has the value that f gave it.
-func (b *builder) pair(left, right expression) (held, eval) {
+func (b *builder) pair(left, right expression) (leftOperand, eval) {
 	if l, ok := left.(*localRef); ok {
 		if !l.local.captured {
-			return held{reg: uint8(l.local.reg)}, b.expression(right)
+			return leftOperand{reg: uint8(l.local.reg)}, b.expression(right)
 		}
-		at := b.free
+		at := b.freeReg
 		r := b.expression(right)
-		b.free = at
-		return held{reg: uint8(l.local.reg), value: nil, keep: true}, r
+		b.freeReg = at
+		return leftOperand{reg: uint8(l.local.reg), value: nil, spill: true}, r
 	}
-	h := held{value: b.expression(left)}
-	if quiet(right) {
+	h := leftOperand{value: b.expression(left)}
+	if isPure(right) {
 		return h, b.expression(right)
 	}
-	h.keep = true
-	at := b.take(1)
+	h.spill = true
+	at := b.allocRegs(1)
 	h.reg = uint8(at)
 	r := b.expression(right)
-	b.free = at
+	b.freeReg = at
 	return h, r
 }
 
-// both returns the values of two operands.
-func both(c *Call, left held, right eval) (Value, Value) {
+// evalPair returns the values of two operands.
+func evalPair(c *Call, left leftOperand, right eval) (Value, Value) {
 	if left.value == nil {
 		r := right(c)
-		if left.keep {
+		if left.spill {
 			return c.regs[left.reg].cell().v, r
 		}
 		return c.regs[left.reg], r
 	}
 	l := left.value(c)
-	if left.keep {
+	if left.spill {
 		c.regs[left.reg] = l
 	}
 	return l, right(c)

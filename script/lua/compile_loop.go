@@ -1,15 +1,14 @@
 package lua
 
-// turn charges for one round of a loop.
-func (c *Call) turn(steps int64) {
+// chargeIteration charges for one iteration of a loop.
+func (c *Call) chargeIteration(steps int64) {
 	s := c.State
 	if s.steps -= steps; s.steps < 0 {
-		s.spent()
+		s.stepsExhausted()
 	}
 }
 
-// priceSince returns what one round of a loop costs. nodes and weight are the builder's from before the body. The code around the loop
-// gets that weight back, since each round pays for itself.
+// priceSince returns the cost of one iteration of a loop. nodes and weight are the builder's values from before the body. The builder's weight is reset to that value, because each iteration pays for itself.
 func (b *builder) priceSince(nodes, weight int) price {
 	p := price{stepsLoop + int64((b.nodes-nodes)/nodesPerStep), stepsLoop + int64((b.weight-weight)/weightPerStep)}
 	b.weight = weight
@@ -21,36 +20,36 @@ func (b *builder) whileLoop(s *whileLoop) exec {
 	test := b.condition(s.condition)
 	tested := b.weight
 	body := b.block(s.block)
-	round := b.priceSince(nodes, weight)
-	b.weight = tested // the last test belongs to no round
-	return func(c *Call) signal {
-		steps := c.stepsOf(round)
+	iteration := b.priceSince(nodes, weight)
+	b.weight = tested // the last test belongs to no iteration
+	return func(c *Call) controlFlow {
+		steps := c.stepsOf(iteration)
 		for test(c) {
-			c.turn(steps)
-			if s := body(c); s != next {
-				if s == broken {
+			c.chargeIteration(steps)
+			if s := body(c); s != flowNext {
+				if s == flowBreak {
 					break
 				}
 				return s
 			}
 		}
-		return next
+		return flowNext
 	}
 }
 
 func (b *builder) repeatLoop(s *repeatLoop) exec {
-	free := b.free
-	defer func() { b.free = free }()
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	nodes, weight := b.nodes, b.weight
 	body := b.statements(s.block)
 	until := b.condition(s.until)
-	round := b.priceSince(nodes, weight)
-	return func(c *Call) signal {
-		steps := c.stepsOf(round)
+	iteration := b.priceSince(nodes, weight)
+	return func(c *Call) controlFlow {
+		steps := c.stepsOf(iteration)
 		for {
-			c.turn(steps)
-			if s := body(c); s != next {
-				if s == broken {
+			c.chargeIteration(steps)
+			if s := body(c); s != flowNext {
+				if s == flowBreak {
 					break
 				}
 				return s
@@ -59,13 +58,13 @@ func (b *builder) repeatLoop(s *repeatLoop) exec {
 				break
 			}
 		}
-		return next
+		return flowNext
 	}
 }
 
 func (b *builder) numericLoop(s *numericLoop) exec {
-	free := b.free
-	defer func() { b.free = free }()
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	step := s.step
 	if step == nil {
 		step = &constant{Int(1)}
@@ -77,36 +76,36 @@ func (b *builder) numericLoop(s *numericLoop) exec {
 	r, captured := uint8(s.local.reg), s.local.captured
 	nodes := b.nodes
 	body := b.block(s.block)
-	round := b.priceSince(nodes, weight)
-	return func(c *Call) signal {
-		steps := c.stepsOf(round)
+	iteration := b.priceSince(nodes, weight)
+	return func(c *Call) controlFlow {
+		steps := c.stepsOf(iteration)
 		prepare(c)
 		c.site = site
 		i := c.loopNumber(c.regs[r], "initial value")
 		stop := c.loopNumber(c.regs[r+1], "limit")
 		step := c.loopNumber(c.regs[r+2], "step")
 		for ; step > 0 && i <= stop || step <= 0 && stop <= i; i += step {
-			c.turn(steps)
+			c.chargeIteration(steps)
 			if captured {
 				c.regs[r] = newCell(Number(i))
 			} else {
 				c.regs[r].setNumber(i)
 			}
-			if s := body(c); s != next {
-				if s == broken {
+			if s := body(c); s != flowNext {
+				if s == flowBreak {
 					break
 				}
 				return s
 			}
 		}
-		return next
+		return flowNext
 	}
 }
 
 func (c *Call) loopNumber(v Value, what string) float64 {
 	f, ok := c.ToNumber(v)
 	if !ok {
-		c.at()
+		c.setCurrent()
 		c.fail("'for' " + what + " must be a number")
 	}
 	return f
@@ -114,33 +113,33 @@ func (c *Call) loopNumber(v Value, what string) float64 {
 
 // genericLoop keeps the iterator, its state and the last key in three registers, as Lua does. The locals follow.
 func (b *builder) genericLoop(s *genericLoop) exec {
-	free := b.free
-	defer func() { b.free = free }()
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	prepare := b.list(s.values, 3)
-	at := uint8(b.take(3))
+	at := uint8(b.allocRegs(3))
 	n := len(s.locals)
-	first := b.free
+	first := b.freeReg
 	site := b.site(s.line, operand{}, operand{"local", "(for generator)"})
 	weight := b.weight
 	b.weight += n / nilsPerWeight
 	for _, l := range s.locals {
 		b.bind(l)
 	}
-	b.free = max(b.free, first+3) // the registers for calling the iterator
-	b.take(0)
-	box := boxed(func(*Call) signal { return next }, s.locals)
-	b.free = first + n
+	b.freeReg = max(b.freeReg, first+3) // the registers for calling the iterator
+	b.allocRegs(0)
+	box := boxed(func(*Call) controlFlow { return flowNext }, s.locals)
+	b.freeReg = first + n
 	nodes := b.nodes
 	body := b.block(s.block)
-	round := b.priceSince(nodes, weight)
-	return func(c *Call) signal {
-		steps := c.stepsOf(round)
+	iteration := b.priceSince(nodes, weight)
+	return func(c *Call) controlFlow {
+		steps := c.stepsOf(iteration)
 		prepare(c)
 		position := 0
 		for {
-			c.turn(steps)
+			c.chargeIteration(steps)
 			c.site = site
-			if !c.walk(at, first, n, &position) {
+			if !c.iterateInline(at, first, n, &position) {
 				copy(c.regs[first:first+3], c.regs[at:at+3])
 				c.levels++ // coroutines cannot yield in an iterator
 				results := c.call(uint8(first), 2).values()
@@ -150,13 +149,13 @@ func (b *builder) genericLoop(s *genericLoop) exec {
 			}
 			key := c.regs[uint8(first)]
 			if key.IsNil() {
-				return next
+				return flowNext
 			}
 			c.regs[at+2] = key
 			box(c)
-			if s := body(c); s != next {
-				if s == broken {
-					return next
+			if s := body(c); s != flowNext {
+				if s == flowBreak {
+					return flowNext
 				}
 				return s
 			}
@@ -164,18 +163,18 @@ func (b *builder) genericLoop(s *genericLoop) exec {
 	}
 }
 
-// walk does without a call what next and the iterator of ipairs would do. It returns false if the iterator is another function.
-func (c *Call) walk(at uint8, first, n int, position *int) bool {
+// iterateInline does the work of next or of the iterator of ipairs without a call. It returns false if the iterator is another function.
+func (c *Call) iterateInline(at uint8, first, n int, position *int) bool {
 	f := c.regs[at]
-	if !f.isClosure() || f.fn().walk == 0 || !c.regs[at+1].isTable() {
+	if !f.isClosure() || f.fn().iterator == 0 || !c.regs[at+1].isTable() {
 		return false
 	}
 	if c.steps -= stepsCall; c.steps < 0 {
-		c.spent()
+		c.stepsExhausted()
 	}
 	t, last := c.regs[at+1].table(), c.regs[at+2]
 	var key, value Value
-	if f.fn().walk == walksKeys {
+	if f.fn().iterator == iteratesKeys {
 		if !t.isAt(*position, last) {
 			p, ok := t.position(last)
 			if !ok {
@@ -183,7 +182,7 @@ func (c *Call) walk(at uint8, first, n int, position *int) bool {
 			}
 			*position = p
 		}
-		key, value, *position = c.follow(t, *position)
+		key, value, *position = c.nextEntry(t, *position)
 	} else {
 		if !last.isNumber() {
 			return false
@@ -201,15 +200,15 @@ func (c *Call) walk(at uint8, first, n int, position *int) bool {
 	return true
 }
 
-// follow returns the first key from a position on, and charges for the empty places that it passed.
-func (s *State) follow(t *Table, from int) (key, value Value, behind int) {
-	key, value, behind = t.from(from)
-	passed := behind - from
+// nextEntry returns the first key at or after a position, and charges for the empty slots that it skipped.
+func (s *State) nextEntry(t *Table, from int) (key, value Value, after int) {
+	key, value, after = t.entryFrom(from)
+	skipped := after - from
 	if key.IsNil() {
-		passed = len(t.array) + len(t.nodes) - from
+		skipped = len(t.array) + len(t.nodes) - from
 	}
-	s.Charge(passed / bytesPerStep)
-	return key, value, behind
+	s.Charge(skipped / bytesPerStep)
+	return key, value, after
 }
 
 // isAt reports whether a key is still right before a position.

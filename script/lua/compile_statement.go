@@ -2,8 +2,8 @@ package lua
 
 // block compiles statements. Their locals end with the block.
 func (b *builder) block(e *block) exec {
-	free := b.free
-	defer func() { b.free = free }()
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	return b.statements(e)
 }
 
@@ -14,25 +14,25 @@ func (b *builder) statements(e *block) exec {
 	}
 	switch len(all) {
 	case 0:
-		return func(*Call) signal { return next }
+		return func(*Call) controlFlow { return flowNext }
 	case 1:
 		return all[0]
 	case 2:
 		first, second := all[0], all[1]
-		return func(c *Call) signal {
-			if s := first(c); s != next {
+		return func(c *Call) controlFlow {
+			if s := first(c); s != flowNext {
 				return s
 			}
 			return second(c)
 		}
 	}
-	return func(c *Call) signal {
+	return func(c *Call) controlFlow {
 		for _, run := range all {
-			if s := run(c); s != next {
+			if s := run(c); s != flowNext {
 				return s
 			}
 		}
-		return next
+		return flowNext
 	}
 }
 
@@ -43,24 +43,24 @@ func (b *builder) statement(s statement) exec {
 		return b.declaration(s)
 	case *functionDeclaration:
 		if !s.local.captured {
-			run := b.into(b.free, s.body)
+			run := b.into(b.freeReg, s.body)
 			b.bind(s.local)
 			return run
 		}
-		b.bind(s.local) // the variable is there before the function, which may call itself
+		b.bind(s.local) // the variable exists before the function, which may call itself
 		r := uint8(s.local.reg)
 		f := b.expression(s.body)
-		return func(c *Call) signal {
+		return func(c *Call) controlFlow {
 			c.regs[r] = newCell(Nil)
 			v := f(c)
 			c.regs[r].cell().v = v
-			return next
+			return flowNext
 		}
 	case *assignment:
 		return b.assignment(s)
 	case *callStatement:
 		run := b.call(s.call)
-		return func(c *Call) signal { run(c); return next }
+		return func(c *Call) controlFlow { run(c); return flowNext }
 	case *doStatement:
 		return b.block(s.block)
 	case *ifStatement:
@@ -74,7 +74,7 @@ func (b *builder) statement(s statement) exec {
 	case *genericLoop:
 		return b.genericLoop(s)
 	case *breakStatement:
-		return func(*Call) signal { return broken }
+		return func(*Call) controlFlow { return flowBreak }
 	case *returnStatement:
 		return b.returnStatement(s)
 	}
@@ -82,7 +82,7 @@ func (b *builder) statement(s statement) exec {
 }
 
 func (b *builder) declaration(s *declaration) exec {
-	at := b.free
+	at := b.freeReg
 	var run exec
 	if len(s.locals) == 1 && len(s.values) == 1 {
 		run = b.into(at, s.values[0])
@@ -96,7 +96,7 @@ func (b *builder) declaration(s *declaration) exec {
 	return boxed(run, s.locals)
 }
 
-// boxed adds a step behind run, which moves captured locals into cells.
+// boxed adds a step after run that moves captured locals into cells.
 func boxed(run exec, locals []*local) exec {
 	var cells []uint8
 	for _, l := range locals {
@@ -107,48 +107,48 @@ func boxed(run exec, locals []*local) exec {
 	if cells == nil {
 		return run
 	}
-	return func(c *Call) signal {
+	return func(c *Call) controlFlow {
 		run(c)
 		for _, r := range cells {
 			c.regs[r] = newCell(c.regs[r])
 		}
-		return next
+		return flowNext
 	}
 }
 
 // list puts the values of expressions into the next n registers. It drops extra values, and fills missing ones with nil.
 func (b *builder) list(values []expression, n int) exec {
-	free := b.free
-	defer func() { b.free = free }()
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	end := free + n
 	b.weight += n / nilsPerWeight
 	var steps []exec
 	for i, e := range values {
-		at := b.free
-		if i == len(values)-1 && i < n-1 && several(e) {
-			all := b.all(e)
-			steps = append(steps, func(c *Call) signal {
+		at := b.freeReg
+		if i == len(values)-1 && i < n-1 && isMultiValue(e) {
+			all := b.multiValue(e)
+			steps = append(steps, func(c *Call) controlFlow {
 				got := copy(c.regs[at:end], all(c))
 				clear(c.regs[at+got : end])
-				return next
+				return flowNext
 			})
-			b.free = end
+			b.freeReg = end
 			break
 		}
 		steps = append(steps, b.into(at, e))
-		b.take(1)
+		b.allocRegs(1)
 	}
-	if from := b.free; from < end {
-		steps = append(steps, func(c *Call) signal { clear(c.regs[from:end]); return next })
+	if from := b.freeReg; from < end {
+		steps = append(steps, func(c *Call) controlFlow { clear(c.regs[from:end]); return flowNext })
 	}
 	if len(steps) == 1 {
 		return steps[0]
 	}
-	return func(c *Call) signal {
+	return func(c *Call) controlFlow {
 		for _, s := range steps {
 			s(c)
 		}
-		return next
+		return flowNext
 	}
 }
 
@@ -168,22 +168,22 @@ func (b *builder) ifStatement(s *ifStatement) exec {
 	if len(tests) == 1 {
 		test, then := tests[0], blocks[0]
 		if len(blocks) == 1 {
-			return func(c *Call) signal {
+			return func(c *Call) controlFlow {
 				if test(c) {
 					return then(c)
 				}
-				return next
+				return flowNext
 			}
 		}
 		otherwise := blocks[1]
-		return func(c *Call) signal {
+		return func(c *Call) controlFlow {
 			if test(c) {
 				return then(c)
 			}
 			return otherwise(c)
 		}
 	}
-	return func(c *Call) signal {
+	return func(c *Call) controlFlow {
 		for i, test := range tests {
 			if test(c) {
 				return blocks[i](c)
@@ -192,16 +192,16 @@ func (b *builder) ifStatement(s *ifStatement) exec {
 		if len(blocks) > len(tests) {
 			return blocks[len(tests)](c)
 		}
-		return next
+		return flowNext
 	}
 }
 
 func (b *builder) returnStatement(s *returnStatement) exec {
 	switch {
 	case len(s.values) == 0:
-		return func(c *Call) signal {
-			c.count, c.first[0] = 0, Nil
-			return returned
+		return func(c *Call) controlFlow {
+			c.resultCount, c.first[0] = 0, Nil
+			return flowReturn
 		}
 	case len(s.values) > 1:
 		return b.returnSeveral(s)
@@ -210,36 +210,36 @@ func (b *builder) returnStatement(s *returnStatement) exec {
 	case *call:
 		return b.tailCall(e)
 	case *dots:
-		return func(c *Call) signal { c.give(c.args); return returned }
+		return func(c *Call) controlFlow { c.setResults(c.args); return flowReturn }
 	}
 	v := b.expression(s.values[0])
-	return func(c *Call) signal {
+	return func(c *Call) controlFlow {
 		c.first[0] = v(c)
-		c.count = 1
-		return returned
+		c.resultCount = 1
+		return flowReturn
 	}
 }
 
 func (b *builder) returnSeveral(s *returnStatement) exec {
-	at, n := b.free, len(s.values)
+	at, n := b.freeReg, len(s.values)
 	last := s.values[n-1]
-	if !several(last) {
+	if !isMultiValue(last) {
 		run := b.list(s.values, n)
-		return func(c *Call) signal {
+		return func(c *Call) controlFlow {
 			run(c)
-			c.give(c.regs[at : at+n])
-			return returned
+			c.setResults(c.regs[at : at+n])
+			return flowReturn
 		}
 	}
 	run := b.list(s.values[:n-1], n-1)
-	b.take(n - 1)
-	more := b.all(last)
+	b.allocRegs(n - 1)
+	more := b.multiValue(last)
 	site := b.site(s.line, operand{}, operand{})
-	b.free = at
-	return func(c *Call) signal {
+	b.freeReg = at
+	return func(c *Call) controlFlow {
 		run(c)
 		all, _ := c.collect(site, at, n-1, more)
-		c.give(all)
-		return returned
+		c.setResults(all)
+		return flowReturn
 	}
 }

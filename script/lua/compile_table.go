@@ -2,33 +2,32 @@ package lua
 
 import "math/bits"
 
-// itemsPerStep is how many elements of a constructor Lua collects before it stores them. This shows only in constructors such as {x, [1] =
-// y}.
-const itemsPerStep = 50
+// fieldsPerFlush is how many elements of a constructor Lua collects before it stores them. This is visible only in constructors such as {x, [1] = y}.
+const fieldsPerFlush = 50
 
-// table compiles a constructor. As in Lua, the new table gets room for the items in the source, which affects the order of pairs.
+// table compiles a constructor. As in Lua, the new table is presized for the items in the source, which affects the order of pairs.
 func (b *builder) table(e *table) eval {
 	site := b.site(e.line, operand{}, operand{})
 	if len(e.items) == 0 {
 		return func(c *Call) Value {
 			c.site = site
-			c.at()
+			c.setCurrent()
 			return c.NewTable(0, 0).value()
 		}
 	}
-	at := b.take(1)
-	defer func() { b.free = at }()
+	at := b.allocRegs(1)
+	defer func() { b.freeReg = at }()
 	filling := b.site(e.line, operand{}, operand{}) // the table is in its register
 	elements, keys := 0, 0
-	var more spread
+	var more evalMulti
 	fill := make([]func(c *Call, t *Table), 0, len(e.items))
 	for i, it := range e.items {
 		switch {
 		case it.key != nil:
 			keys++
-			fill = append(fill, b.keyed(it, elements/itemsPerStep*itemsPerStep, elements))
-		case i == len(e.items)-1 && several(it.value):
-			more = b.all(it.value)
+			fill = append(fill, b.keyed(it, elements/fieldsPerFlush*fieldsPerFlush, elements))
+		case i == len(e.items)-1 && isMultiValue(it.value):
+			more = b.multiValue(it.value)
 		default:
 			value, n := b.expression(it.value), elements
 			elements++
@@ -40,7 +39,7 @@ func (b *builder) table(e *table) eval {
 	elements, keys = rounded(elements), rounded(keys)
 	return func(c *Call) Value {
 		c.site = site
-		c.at()
+		c.setCurrent()
 		t := c.NewTable(elements, keys)
 		c.regs[uint8(at)] = t.value()
 		c.site = filling
@@ -58,33 +57,32 @@ func (b *builder) table(e *table) eval {
 
 // extend stores the values of the last item after the elements.
 func (t *Table) extend(c *Call, elements int, values []Value) {
-	c.at()
+	c.setCurrent()
 	c.Charge(len(values))
 	if n := elements + len(values); n > len(t.array) {
-		c.passing = true
+		c.sweepDisabled = true
 		t.resize(n, len(t.nodes))
-		c.passing = false
+		c.sweepDisabled = false
 	}
 	copy(t.array[elements:], values)
 }
 
-// keyed compiles [key] = value. Some elements stand before it in the constructor. The first ones are stored already. The others are stored
-// later, and replace the value if they have the same key.
+// keyed compiles [key] = value. elements is the number of list elements before it in the constructor, of which the first stored are already in the table. The others are stored later, and overwrite the value if they have the same key.
 func (b *builder) keyed(it item, stored, elements int) func(c *Call, t *Table) {
-	if k, ok := b.fixed(it.key); ok && k.isString() {
+	if k, ok := b.constantOf(it.key); ok && k.isString() {
 		value := b.expression(it.value)
 		return func(c *Call, t *Table) {
 			v := value(c)
-			c.at()
+			c.setCurrent()
 			*t.slot(k) = v
 		}
 	}
 	site := b.site(0, operand{}, operand{})
 	left, right := b.pair(it.key, it.value)
 	return func(c *Call, t *Table) {
-		key, v := both(c, left, right)
+		key, v := evalPair(c, left, right)
 		c.site = site
-		c.at()
+		c.setCurrent()
 		c.checkKey(key)
 		if i := arrayIndex(key); i > stored && i <= elements {
 			return
@@ -93,7 +91,7 @@ func (b *builder) keyed(it item, stored, elements int) func(c *Call, t *Table) {
 	}
 }
 
-// rounded returns the room that Lua's instruction asks for, which has four significant bits above 15. It rounds up.
+// rounded returns the capacity that Lua's NEWTABLE instruction requests: n, rounded up to four significant bits.
 func rounded(n int) int {
 	if n < 16 {
 		return n
@@ -104,17 +102,17 @@ func rounded(n int) int {
 }
 
 // chain compiles a .. b .. c.
-func (b *builder) chain(e *chain) eval {
-	free := b.free
-	defer func() { b.free = free }()
+func (b *builder) chain(e *concatChain) eval {
+	free := b.freeReg
+	defer func() { b.freeReg = free }()
 	parts := make([]exec, len(e.parts))
 	for i, part := range e.parts {
 		parts[i] = b.into(free+i, part)
-		b.take(1)
+		b.allocRegs(1)
 	}
 	var names []operand
 	for _, part := range e.parts {
-		names = append(names, name(part))
+		names = append(names, operandOf(part))
 	}
 	site := b.site(e.line, operand{}, operand{})
 	n := len(parts)
@@ -123,7 +121,7 @@ func (b *builder) chain(e *chain) eval {
 			p(c)
 		}
 		c.site = site
-		c.at()
+		c.setCurrent()
 		return c.concat(c.regs[free:free+n], names)
 	}
 }

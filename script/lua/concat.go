@@ -49,13 +49,13 @@ func (c *Call) join(values []Value) Value {
 		if v.isString() {
 			size += len(v.str().text)
 		} else {
-			c.Work(workOfText + FormatSteps(v.float()))
+			c.ChargeStrict(workOfText + FormatSteps(v.float()))
 			size += numberBytesMax
 		}
 	}
 	c.Grow(size)
-	c.copies(size)
-	c.fresh(size / 4) // a longer one keeps the collector waiting while it is copied
+	c.chargeCopy(size)
+	c.chargeAlloc(size / 4) // copying a long string delays the garbage collector
 	b := make([]byte, 0, size)
 	for _, v := range values {
 		if v.isString() {
@@ -66,7 +66,7 @@ func (c *Call) join(values []Value) Value {
 	}
 	c.Charge(stepsNewString + len(b)/bytesPerStep)
 	c.Grow(bytesString)
-	return newString(fitted(b))
+	return newString(compactString(b))
 }
 
 const numberBytesMax = 24 // of a number as text

@@ -7,7 +7,7 @@ import (
 
 // Error is what a script raised and did not catch.
 type Error struct {
-	Value  Value  // mostly a string with the position in front
+	Value  Value  // usually a string that begins with the position
 	Source string // source of the function that was running, as given to Compile; "=[C]" for a library function
 	Line   int    // the line in Source, or -1
 }
@@ -20,8 +20,7 @@ func (e *Error) Error() string {
 	return "(error object is a " + e.Value.Kind().String() + " value)"
 }
 
-// raise ends the running code, up to a pcall or the end of the run. It sets State.raised, which marks the panic as the engine's own. Other
-// panics are faults of the program and pass through.
+// raise unwinds the running code, up to a pcall or the end of the run. It sets State.raised, which marks the panic as the engine's own. Other panics are bugs and propagate.
 func (s *State) raise(err error) {
 	s.raised = err
 	panic(err)
@@ -29,7 +28,7 @@ func (s *State) raise(err error) {
 
 // Throw raises a value as error does. It does not return.
 func (s *State) Throw(v Value) {
-	s.Work(workOfError)
+	s.ChargeStrict(workOfError)
 	c := s.top
 	if c.isLibrary() && c.prev != nil {
 		c = c.prev
@@ -38,8 +37,8 @@ func (s *State) Throw(v Value) {
 	s.raise(&Error{Value: v, Source: source, Line: line})
 }
 
-// fail raises an error of the engine. If a script's function runs, its position comes in front of the text.
-func (s *State) fail(text string) { s.Throw(s.NewString(s.top.place() + text)) }
+// fail raises an engine error. If a script's function is running, the text is prefixed with its position.
+func (s *State) fail(text string) { s.Throw(s.NewString(s.top.location() + text)) }
 
 // failOperand raises an error about a value, with the name that the value has in the source.
 func (c *Call) failOperand(act string, o operand, v Value) {
@@ -47,7 +46,7 @@ func (c *Call) failOperand(act string, o operand, v Value) {
 }
 
 func (c *Call) failCall(f Value) {
-	c.at()
+	c.setCurrent()
 	if c.isLibrary() {
 		c.failOperand("call", operand{}, f)
 	}
@@ -56,7 +55,7 @@ func (c *Call) failCall(f Value) {
 
 func (c *Call) isLibrary() bool { return c.fn == nil || c.fn.proto == nil }
 
-// where returns the place where a call is: the source as Lua names it, and the line.
+// where returns the current position of a call: the source as Lua names it, and the line.
 func (c *Call) where() (source string, line int) {
 	if c.isLibrary() {
 		return "=[C]", -1
@@ -65,8 +64,8 @@ func (c *Call) where() (source string, line int) {
 	return p.source, int(p.sites[c.site].line)
 }
 
-// place returns the same place as error texts begin with it: "user_script:1: ", or nothing for a library function.
-func (c *Call) place() string {
+// location returns the position as a prefix for error messages: "user_script:1: ", or "" for a library function.
+func (c *Call) location() string {
 	source, line := c.where()
 	if line <= 0 {
 		return ""
@@ -86,7 +85,7 @@ func (c *Call) callee() operand {
 	return s.what
 }
 
-// sourceShownMax is how many bytes of a source error texts show, with the text around it.
+// sourceShownMax is the length limit of a source's name in error messages, including the surrounding text.
 const sourceShownMax = 60
 
 // shownSource is how error texts name a source: what follows @ or =, or else the beginning of the text itself.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// layout has the options between the % and the letter of a conversion, as in C's printf: %-+08.3f.
-type layout struct {
+// formatSpec has the options between the % and the letter of a conversion, as in C's printf: %-+08.3f.
+type formatSpec struct {
 	left, plus, blank, alternative, zero bool
 	width                                int
 	precision                            int // -1 for none
@@ -19,11 +19,11 @@ func FormatFloat(dst []byte, f float64, precision int) []byte {
 	if i := int64(f); precision >= 14 && float64(i) == f && i > -exact && i < exact && (i != 0 || !math.Signbit(f)) {
 		return strconv.AppendInt(dst, i, 10)
 	}
-	return layout{precision: precision}.float(dst, f, 'g')
+	return formatSpec{precision: precision}.float(dst, f, 'g')
 }
 
-// pad appends a number and fills it up to its width: with blanks on one side, or with zeros behind the sign and the 0x.
-func (l layout) pad(dst []byte, prefix string, digits []byte, zeros bool) []byte {
+// pad appends a number and pads it to its width: with blanks on one side, or with zeros after the sign and the 0x.
+func (l formatSpec) pad(dst []byte, prefix string, digits []byte, zeros bool) []byte {
 	fill := max(l.width-len(prefix)-len(digits), 0)
 	switch {
 	case l.left:
@@ -39,14 +39,14 @@ func (l layout) pad(dst []byte, prefix string, digits []byte, zeros bool) []byte
 }
 
 // text appends a string for %s.
-func (l layout) text(dst []byte, s string) []byte {
+func (l formatSpec) text(dst []byte, s string) []byte {
 	if l.precision >= 0 && l.precision < len(s) {
 		s = s[:l.precision]
 	}
 	return l.pad(dst, "", []byte(s), false)
 }
 
-func (l layout) sign(negative bool) string {
+func (l formatSpec) sign(negative bool) string {
 	switch {
 	case negative:
 		return "-"
@@ -59,7 +59,7 @@ func (l layout) sign(negative bool) string {
 }
 
 // integer appends an integer for %d, %u, %x, %X and %o. Only %d shows a sign.
-func (l layout) integer(dst []byte, size uint64, negative bool, verb byte) []byte {
+func (l formatSpec) integer(dst []byte, size uint64, negative bool, verb byte) []byte {
 	prefix, base := "", 10
 	switch verb {
 	case 'd', 'i':
@@ -72,8 +72,8 @@ func (l layout) integer(dst []byte, size uint64, negative bool, verb byte) []byt
 			prefix = "0" + string(verb)
 		}
 	}
-	var room [64]byte
-	digits := strconv.AppendUint(room[:0], size, base)
+	var buf [64]byte
+	digits := strconv.AppendUint(buf[:0], size, base)
 	if size == 0 && l.precision == 0 {
 		digits = digits[:0]
 	}
@@ -90,20 +90,20 @@ func (l layout) integer(dst []byte, size uint64, negative bool, verb byte) []byt
 }
 
 // float appends a number for %e, %f and %g, or in capitals for E and G.
-func (l layout) float(dst []byte, f float64, verb byte) []byte {
+func (l formatSpec) float(dst []byte, f float64, verb byte) []byte {
 	small := verb | 0x20
 	var digits []byte
-	var room [64]byte
+	var buf [64]byte
 	finite := false
 	negative := math.Signbit(f)
 	switch {
 	case f != f:
-		digits, negative = append(room[:0], "nan"...), true // there is only one NaN, which Redis' machines show with a sign
+		digits, negative = append(buf[:0], "nan"...), true // there is only one NaN, which Redis on x86-64 prints with a sign
 	case math.IsInf(f, 0):
-		digits = append(room[:0], "inf"...)
+		digits = append(buf[:0], "inf"...)
 	default:
 		finite = true
-		digits = l.digits(room[:0], math.Abs(f), small)
+		digits = l.digits(buf[:0], math.Abs(f), small)
 	}
 	if verb != small {
 		digits = bytes.ToUpper(digits)
@@ -112,7 +112,7 @@ func (l layout) float(dst []byte, f float64, verb byte) []byte {
 }
 
 // digits appends a finite number without its sign.
-func (l layout) digits(dst []byte, f float64, verb byte) []byte {
+func (l formatSpec) digits(dst []byte, f float64, verb byte) []byte {
 	precision := l.precision
 	if precision < 0 {
 		precision = 6
@@ -148,7 +148,7 @@ func withPoint(digits []byte) []byte {
 	return append(digits, '.')
 }
 
-// ToUnsigned converts a number as the machines do that Redis runs on: modulo 2^64. Numbers that are too large become 0 or 2^63.
+// ToUnsigned converts a number like a C cast on x86-64: modulo 2^64. Numbers that are too large become 0 or 2^63.
 func ToUnsigned(f float64) uint64 {
 	const half = 1 << 63
 	if f >= half {

@@ -4,14 +4,14 @@ import "unsafe"
 
 // Size of the stack, in values, and limits of nesting.
 const (
-	windowSize   = 256
-	registersMax = 250
-	stretchFirst = 1024 // length of the first part of the main stack, and of each further part
-	stretchSize  = 8192
-	stretchSmall = 1024 // in coroutines
+	windowSize           = 256
+	registersMax         = 250
+	firstSegmentSize     = 1024 // length of the first segment of the main stack, and of each further segment
+	segmentSize          = 8192
+	coroutineSegmentSize = 1024 // in coroutines
 
 	depthMax  = 16383   // nested calls, as in Redis
-	heightMax = 400_000 // nested Go calls of a script, each about 100 bytes of Go's stack
+	heightMax = 400_000 // nested Go calls of a script, each about 100 bytes of the Go stack
 	levelsMax = 200     // nested calls through library functions, and nesting of source
 )
 
@@ -21,27 +21,27 @@ const (
 // begin with its arguments, which are in registers of its caller.
 type Call struct {
 	*State
-	regs       *[windowSize]Value
-	left       int // number of values from regs to the end of this part of the stack; at least windowSize
-	fn         *function
-	site       int32 // the place that a script's function has reached: see builder.site
-	tails      int32 // how many functions this one has replaced by tail calls
-	height     int
-	count      int      // number of results
-	first      [1]Value // the first result, or nil
-	results    []Value  // all results, if there are several
-	out        []Value  // buffer for the results of a library function
-	args       []Value  // arguments of a library function; further arguments (...) of a script's function
-	spread     []Value  // buffer for arguments whose number is not known before
-	stretch    []Value  // a part of the stack that begins with this call, because the one before was full
-	prev, next *Call
-	depth      int
-	held       int // bytes that a library function has told Hold about; if negative, all that was made since the total was -1-held
+	regs        *[windowSize]Value
+	slotsLeft   int // number of values from regs to the end of this stack segment; at least windowSize
+	fn          *function
+	site        int32 // the position that a script's function has reached: see builder.site
+	tailCalls   int32 // how many functions this one has replaced by tail calls
+	height      int
+	resultCount int      // number of results
+	first       [1]Value // the first result, or nil
+	results     []Value  // all results, if there are several
+	out         []Value  // buffer for the results of a library function
+	args        []Value  // arguments of a library function; varargs (...) of a script's function
+	argBuffer   []Value  // for arguments whose number is not known at compile time
+	segment     []Value  // a stack segment that begins with this call, because the previous one was full
+	prev, next  *Call
+	depth       int
+	pinnedBytes int // set by Pin; if negative, everything allocated since the total was -1-pinnedBytes
 }
 
 func newThreadRoot(s *State, size int) *Call {
-	c := &Call{State: s, stretch: make([]Value, size), left: size}
-	c.regs = (*[windowSize]Value)(c.stretch)
+	c := &Call{State: s, segment: make([]Value, size), slotsLeft: size}
+	c.regs = (*[windowSize]Value)(c.segment)
 	return c
 }
 
@@ -49,84 +49,83 @@ func newThreadRoot(s *State, size int) *Call {
 func (c *Call) enter(at int) *Call {
 	n := c.next
 	if n == nil {
-		n = c.deepen()
+		n = c.newFrame()
 	}
-	n.left = c.left - at
-	if n.left < windowSize {
-		n.newStretch(c.regs[at:])
+	n.slotsLeft = c.slotsLeft - at
+	if n.slotsLeft < windowSize {
+		n.newSegment(c.regs[at:])
 		return n
 	}
-	// This is safe, since left says that at least windowSize values follow.
+	// This is safe, because slotsLeft says that at least windowSize values follow.
 	n.regs = (*[windowSize]Value)(unsafe.Add(unsafe.Pointer(c.regs), uintptr(at)*unsafe.Sizeof(Value{})))
 	return n
 }
 
-func (c *Call) deepen() *Call {
+func (c *Call) newFrame() *Call {
 	if c.depth >= depthMax {
-		c.at()
+		c.setCurrent()
 		c.fail("stack overflow")
 	}
 	c.next = &Call{State: c.State, prev: c, depth: c.depth + 1}
 	return c.next
 }
 
-// newStretch gives a call a new part of the stack. It begins with the registers that the caller has prepared.
-func (c *Call) newStretch(prepared []Value) {
+// newSegment gives a call a new stack segment, which begins with the registers that the caller has prepared.
+func (c *Call) newSegment(prepared []Value) {
 	if c.limits.Strict {
-		c.nextPart(prepared)
+		c.nextSegment(prepared)
 		return
 	}
-	if c.stretch == nil {
-		c.stretch = c.makeStretch()
+	if c.segment == nil {
+		c.segment = c.allocSegment()
 	}
-	copy(c.stretch, prepared)
-	c.regs, c.left = (*[windowSize]Value)(c.stretch), len(c.stretch)
+	copy(c.segment, prepared)
+	c.regs, c.slotsLeft = (*[windowSize]Value)(c.segment), len(c.segment)
 }
 
-func (c *Call) makeStretch() []Value {
+func (c *Call) allocSegment() []Value {
 	if c.thread == c.main {
-		return make([]Value, stretchSize)
+		return make([]Value, segmentSize)
 	}
-	c.prev.growStack(stretchSmall * bytesSlot)
-	return make([]Value, stretchSmall)
+	c.prev.growStack(coroutineSegmentSize * bytesSlot)
+	return make([]Value, coroutineSegmentSize)
 }
 
-// rise prepares the stack for a function whose Go calls go deeper than any before in this thread. The main thread's stack is kept for all
-// runs. A coroutine pays for its own stack, since there may be many.
-func (c *Call) rise(height int) {
+// growGoStack accounts for a function whose Go calls nest deeper than any before in this thread. The main thread's stack is reused by all runs. A coroutine pays for its own stack, because there may be many.
+func (c *Call) growGoStack(height int) {
 	s := c.State
 	if height > heightMax {
-		c.at()
+		c.setCurrent()
 		c.fail("stack overflow")
 	}
-	paid := s.highest
-	s.highest = min(height+height/2, heightMax)
-	c.growStack((s.highest - paid) * bytesHeight)
+	paid := s.paidHeight
+	s.paidHeight = min(height+height/2, heightMax)
+	c.growStack((s.paidHeight - paid) * bytesHeight)
 }
 
 func (c *Call) growStack(bytes int) {
-	c.at()
-	c.Work(bytes / stackPerStep)
-	c.passing = true
+	c.setCurrent()
+	c.ChargeStrict(bytes / stackBytesPerStep)
+	c.sweepDisabled = true
 	c.Grow(bytes)
-	c.passing = false
-	c.thread.stack += bytes
+	c.sweepDisabled = false
+	c.thread.stackBytes += bytes
 }
 
-// at makes this call the running one, for errors and for the count of memory.
-func (c *Call) at() { c.State.top = c }
+// setCurrent makes this call the running one, for errors and for the memory count.
+func (c *Call) setCurrent() { c.State.top = c }
 
 // values returns the results.
 func (c *Call) values() []Value {
-	if c.count <= 1 {
-		return c.first[:c.count]
+	if c.resultCount <= 1 {
+		return c.first[:c.resultCount]
 	}
 	return c.results
 }
 
-// give sets the results.
-func (c *Call) give(values []Value) {
-	c.count = len(values)
+// setResults sets the results.
+func (c *Call) setResults(values []Value) {
+	c.resultCount = len(values)
 	switch len(values) {
 	case 0:
 		c.first[0] = Nil
@@ -142,7 +141,7 @@ func (c *Call) give(values []Value) {
 func (c *Call) call(register uint8, n int) *Call {
 	f, at := c.regs[register], int(register)
 	if f.p == nil || f.p.kind != KindFunction {
-		c.at()
+		c.setCurrent()
 		return c.callAny(f, c.regs[at+1:at+1+n], at+1+n)
 	}
 	fn := f.fn()
@@ -157,17 +156,17 @@ func (c *Call) call(register uint8, n int) *Call {
 	for ; n < p.params; n++ {
 		m.regs[n] = Nil
 	}
-	return m.script(fn, c.height)
+	return m.runScript(fn, c.height)
 }
 
 // callLibrary calls a library's function. Its own registers begin at free.
 func (c *Call) callLibrary(fn *function, args []Value, free int) *Call {
 	s := c.State
 	if s.steps -= s.stepsOf(price{stepsCall, stepsCall + workOfLibrary}); s.steps < 0 {
-		s.spent()
+		s.stepsExhausted()
 	}
 	n := c.enter(free)
-	n.fn, n.args, n.count, n.first[0], n.held = fn, args, 0, Nil, 0
+	n.fn, n.args, n.resultCount, n.first[0], n.pinnedBytes = fn, args, 0, Nil, 0
 	n.height = c.height
 	s.top = n
 	fn.native(n)
@@ -181,7 +180,7 @@ func (c *Call) callScript(fn *function, args []Value, free int) *Call {
 	have := copy(n.regs[:p.params], args)
 	clear(n.regs[have:p.params])
 	n.args = args[have:]
-	return n.script(fn, c.height)
+	return n.runScript(fn, c.height)
 }
 
 // callAny calls any value: a function, or one with __call.
@@ -191,7 +190,7 @@ func (c *Call) callAny(f Value, args []Value, free int) *Call {
 		if !handler.isClosure() {
 			c.failCall(f)
 		}
-		c.Work(workOfInvoke + 2*len(args))
+		c.ChargeStrict(workOfInvoke + 2*len(args))
 		args = append([]Value{f}, args...)
 		f = handler
 	}
@@ -201,38 +200,38 @@ func (c *Call) callAny(f Value, args []Value, free int) *Call {
 	return c.callScript(f.fn(), args, free)
 }
 
-// script runs a script's function whose parameters are in its registers.
-func (c *Call) script(fn *function, below int) *Call {
+// runScript runs a script's function whose parameters are in its registers.
+func (c *Call) runScript(fn *function, below int) *Call {
 	s, p := c.State, fn.proto
 	if s.steps -= s.stepsOf(p.price); s.steps < 0 {
-		s.spent()
+		s.stepsExhausted()
 	}
-	if c.height = below + p.height; c.height > s.highest {
-		c.prev.rise(c.height)
+	if c.height = below + p.height; c.height > s.paidHeight {
+		c.prev.growGoStack(c.height)
 	}
-	c.fn, c.tails = fn, 0
-	if p.special() {
-		c.prepare(p)
+	c.fn, c.tailCalls = fn, 0
+	if p.needsPrologue() {
+		c.prologue(p)
 	}
 	switch p.run(c) {
-	case next:
-		c.count, c.first[0] = 0, Nil
-	case tail:
-		c.replace(below)
+	case flowNext:
+		c.resultCount, c.first[0] = 0, Nil
+	case flowTailCall:
+		c.runTailCalls(below)
 	}
 	return c
 }
 
-func (p *proto) special() bool { return p.boxed != nil || p.arg >= 0 }
+func (p *proto) needsPrologue() bool { return p.boxed != nil || p.arg >= 0 }
 
-// prepare moves captured parameters into cells, and makes the table arg.
-func (c *Call) prepare(p *proto) {
+// prologue moves captured parameters into cells, and makes the table arg.
+func (c *Call) prologue(p *proto) {
 	if p.arg >= 0 {
 		c.regs[p.arg] = Nil
 		if p.argUsed {
 			c.site = 0
-			c.at()
-			c.Work(len(c.args))
+			c.setCurrent()
+			c.ChargeStrict(len(c.args))
 			t := c.NewTable(len(c.args), 1)
 			copy(t.array, c.args)
 			t.SetText("n", Int(len(c.args)))
@@ -244,34 +243,33 @@ func (c *Call) prepare(p *proto) {
 	}
 }
 
-// replace runs the function of a tail call in place of the one that returned it. It repeats that for further tail calls, which may go on
-// for ever.
-func (c *Call) replace(below int) {
+// runTailCalls runs the target of a tail call in the frame of the function that returned it. It repeats that for further tail calls, which may continue forever.
+func (c *Call) runTailCalls(below int) {
 	for again := true; again; {
 		fn, args := c.first[0].fn(), c.results
 		s, p := c.State, fn.proto
 		if s.steps -= s.stepsOf(p.price); s.steps < 0 {
-			s.spent()
+			s.stepsExhausted()
 		}
-		if c.height = below + p.height; c.height > s.highest {
-			c.rise(c.height)
+		if c.height = below + p.height; c.height > s.paidHeight {
+			c.growGoStack(c.height)
 		}
 		if p.variadic { // the arguments may be in registers that the function will use
-			c.Work(workOfInvoke + 2*len(args))
+			c.ChargeStrict(workOfInvoke + 2*len(args))
 			c.args = append([]Value(nil), args[min(len(args), p.params):]...)
 		}
 		have := copy(c.regs[:p.params], args)
 		clear(c.regs[have:p.params])
 		c.fn = fn
-		c.tails++
-		if p.special() {
-			c.prepare(p)
+		c.tailCalls++
+		if p.needsPrologue() {
+			c.prologue(p)
 		}
 		switch p.run(c) {
-		case next:
-			c.count, c.first[0] = 0, Nil
+		case flowNext:
+			c.resultCount, c.first[0] = 0, Nil
 			again = false
-		case returned:
+		case flowReturn:
 			again = false
 		}
 	}

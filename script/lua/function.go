@@ -1,23 +1,23 @@
 package lua
 
-// function is the object behind a function: of a library, or of a script.
+// function is the object for a library function or a script's function.
 type function struct {
 	header
-	walk     walker // set for next and the iterator of ipairs, which loops run without a call
+	iterator iteratorKind // set for next and the iterator of ipairs, which loops run without a call
 	serial   uint32
-	size     int // bytes that the function counts for, if a script has compiled it
+	size     int // its accounted memory, if a script has compiled it
 	native   Function
-	holds    []Value // values that native refers to
+	refs     []Value // values that native refers to
 	proto    *proto
 	upvalues []*cell
 }
 
-// walker is an iterator that loops run themselves.
-type walker uint8
+// iteratorKind identifies an iterator that loops run inline.
+type iteratorKind uint8
 
 const (
-	walksKeys  walker = iota + 1 // next
-	walksArray                   // what ipairs returns
+	iteratesKeys  iteratorKind = iota + 1 // next
+	iteratesArray                         // what ipairs returns
 )
 
 // cell holds a local variable that a function captured. The register of the variable points to it.
@@ -30,27 +30,27 @@ func newCell(v Value) Value { return Value{p: &(&cell{header{kind: kindCell}, v}
 
 // proto is a compiled function. Nothing changes it, so many states may run it at the same time.
 type proto struct {
-	source   string // as Compile got it
+	source   string // as passed to Compile
 	params   int
 	variadic bool
-	arg      int        // register of the table arg, or -1
-	argUsed  bool       // the table arg has to be made
-	boxed    []uint8    // registers of captured parameters
-	captures []capturer // the upvalues
+	arg      int             // register of the table arg, or -1
+	argUsed  bool            // the table arg has to be made
+	boxed    []uint8         // registers of captured parameters
+	captures []upvalueSource // the upvalues
 	sites    []site
-	loaded   *loaded // the text that it is part of, if a script has compiled that
-	price    price   // what a call costs, which depends on the size of the function
-	height   int     // how deeply its Go functions call each other
+	loaded   *loadedCode // the text that it is part of, if a script has compiled that
+	price    price       // what a call costs, which depends on the size of the function
+	height   int         // how deeply its Go functions call each other
 	run      exec
 }
 
-// capturer says where a new function finds an upvalue: in a register of the function that creates it, or among that function's upvalues.
-type capturer struct {
+// upvalueSource says where a new function finds an upvalue: in a register of the function that creates it, or among that function's upvalues.
+type upvalueSource struct {
 	register bool
 	index    int
 }
 
-// site is a place in a function where code may fail, call or allocate.
+// site is a position in a function where code may fail, call or allocate.
 type site struct {
 	line  int32
 	live  int32   // registers in use there
@@ -80,7 +80,7 @@ func Compile(source, text string) (*Chunk, error) {
 	return CompileMetered(source, text, func(int, int) {})
 }
 
-// CompileMetered is Compile for a text that may be too large. The meter is told the same on every machine, and its panic passes through.
+// CompileMetered is Compile for a text that may be too large. The meter receives the same values on every machine, and its panic propagates.
 func CompileMetered(source, text string, m Meter) (*Chunk, error) {
 	return (&unit{source: source, meter: m}).compile(text)
 }
@@ -99,16 +99,15 @@ func (u *unit) compile(text string) (chunk *Chunk, err error) {
 	return &Chunk{compile(u, parse(u, text))}, nil
 }
 
-// Load makes a function that runs a chunk. It may run any number of times, and ... has its arguments. Scripts cannot find out whether a
-// chunk was loaded before, so a program may load chunks when it needs them.
+// Load creates a function that runs a chunk. It may run any number of times, and receives its arguments as varargs. Scripts cannot detect whether a chunk was loaded before, so a program may load chunks on demand.
 func (s *State) Load(c *Chunk) Value {
 	return Value{p: &(&function{header: header{kind: KindFunction}, proto: c.main}).header}
 }
 
-// NewFunction makes a value from a library function. holds must list all values that f refers to, or the count of memory misses them.
-func (s *State) NewFunction(f Function, holds ...Value) Value {
+// NewFunction creates a value from a library function. refs must list all values that f refers to, or the memory count misses them.
+func (s *State) NewFunction(f Function, refs ...Value) Value {
 	s.Charge(stepsClosure)
-	s.Grow(bytesClosure + bytesSlot*len(holds))
+	s.Grow(bytesClosure + bytesSlot*len(refs))
 	s.serial++
-	return Value{p: &(&function{header: header{kind: KindFunction}, serial: s.serial, native: f, holds: holds}).header}
+	return Value{p: &(&function{header: header{kind: KindFunction}, serial: s.serial, native: f, refs: refs}).header}
 }

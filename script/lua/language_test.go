@@ -20,9 +20,9 @@ func TestLanguageAsInRedis(t *testing.T) {
 	t.Run("syntax", func(t *testing.T) { compare(t, randomSyntax) })
 }
 
-// TestPastDoesNotShow runs random programs in a state that has run many others, and in a new one. The steps, the bytes and the result must
+// TestEarlierRunsAreInvisible runs random programs in a state that has run many others, and in a new one. The steps, the bytes and the result must
 // be the same, or both must end at the same limit. Memory is so short that values in use are counted all the time.
-func TestPastDoesNotShow(t *testing.T) {
+func TestEarlierRunsAreInvisible(t *testing.T) {
 	old := newLibraries()
 	old.Freeze()
 	for seed := range uint64(300) {

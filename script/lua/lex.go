@@ -10,14 +10,14 @@ type SyntaxError struct{ Text string }
 
 func (e *SyntaxError) Error() string { return e.Text }
 
-// lexer cuts a text into tokens.
+// lexer splits a text into tokens.
 type lexer struct {
 	*unit
-	chunk string // name of the source in error texts
-	text  string
-	at    int // the next byte
-	line  int // of the token
-	last  int // the line of the previous token
+	chunk    string // name of the source in error texts
+	text     string
+	pos      int // the next byte
+	line     int // of the token
+	lastLine int // the line of the previous token
 
 	kind   token
 	name   string  // of tokenName and tokenString
@@ -44,9 +44,9 @@ func (l *lexer) shown() string {
 		if quote := l.text[l.start : l.start+1]; quote != "[" {
 			return cString(quote + l.name + quote)
 		}
-		return cString(l.text[l.start:l.at])
+		return cString(l.text[l.start:l.pos])
 	case tokenName, tokenNumber:
-		return cString(l.text[l.start:l.at])
+		return cString(l.text[l.start:l.pos])
 	}
 	return l.kind.String()
 }
@@ -69,11 +69,11 @@ func cString(s string) string {
 
 // next reads a token.
 func (l *lexer) next() {
-	l.last = l.line
+	l.lastLine = l.line
 	if a := l.ahead; a != nil {
-		last := l.last
+		last := l.lastLine
 		*l = *a
-		l.last, l.ahead = last, nil
+		l.lastLine, l.ahead = last, nil
 		return
 	}
 	l.scan()
@@ -88,23 +88,23 @@ func (l *lexer) peek() token {
 }
 
 func (l *lexer) peekByte(ahead int) byte {
-	if l.at+ahead < len(l.text) {
-		return l.text[l.at+ahead]
+	if l.pos+ahead < len(l.text) {
+		return l.text[l.pos+ahead]
 	}
 	return 0
 }
 
 func (l *lexer) scan() {
 	l.meter(stepsOfToken, bytesOfToken)
-	for l.at < len(l.text) {
-		l.start = l.at
-		c := l.text[l.at]
+	for l.pos < len(l.text) {
+		l.start = l.pos
+		c := l.text[l.pos]
 		switch c {
 		case '\n', '\r':
 			l.newline()
 			continue
 		case ' ', '\t', '\v', '\f':
-			l.at++
+			l.pos++
 			continue
 		case '-':
 			if l.peekByte(1) == '-' {
@@ -116,7 +116,7 @@ func (l *lexer) scan() {
 				l.kind, l.name = tokenString, l.long(n, "string")
 				return
 			} else if n < -1 {
-				l.lexical("invalid long string delimiter")
+				l.failLexical("invalid long string delimiter")
 			}
 		case '"', '\'':
 			l.quoted(c)
@@ -132,39 +132,39 @@ func (l *lexer) scan() {
 			return
 		}
 		if isLetter(c) {
-			for l.at < len(l.text) && (isLetter(l.text[l.at]) || isDigit(l.text[l.at])) {
-				l.at++
+			for l.pos < len(l.text) && (isLetter(l.text[l.pos]) || isDigit(l.text[l.pos])) {
+				l.pos++
 			}
-			l.name = l.text[l.start:l.at]
+			l.name = l.text[l.start:l.pos]
 			l.kind = word(l.name)
 			return
 		}
 		l.operator(c)
 		return
 	}
-	l.start = l.at
+	l.start = l.pos
 	l.kind = tokenEnd
 }
 
 func isDigit(c byte) bool  { return c-'0' < 10 }
 func isLetter(c byte) bool { return c|0x20-'a' < 26 || c == '_' }
 
-// newline passes a line's end, which may have two bytes.
+// newline skips a line ending, which may have two bytes.
 func (l *lexer) newline() {
-	c := l.text[l.at]
-	l.at++
-	if d := l.peekByte(0); l.at < len(l.text) && d != c && (d == '\n' || d == '\r') {
-		l.at++
+	c := l.text[l.pos]
+	l.pos++
+	if d := l.peekByte(0); l.pos < len(l.text) && d != c && (d == '\n' || d == '\r') {
+		l.pos++
 	}
 	l.line++
 }
 
 func (l *lexer) operator(c byte) {
-	l.at++
+	l.pos++
 	l.kind = token(c)
 	second := func(want byte, t token) {
-		if l.at < len(l.text) && l.text[l.at] == want {
-			l.at++
+		if l.pos < len(l.text) && l.text[l.pos] == want {
+			l.pos++
 			l.kind = t
 		}
 	}
@@ -186,14 +186,14 @@ func (l *lexer) operator(c byte) {
 }
 
 func (l *lexer) comment() {
-	l.at += 2
+	l.pos += 2
 	if l.peekByte(0) == '[' {
 		if n := l.bracket(); n >= 0 {
 			l.long(n, "comment")
 			return
 		}
 	}
-	for l.at < len(l.text) && l.text[l.at] != '\n' && l.text[l.at] != '\r' {
-		l.at++
+	for l.pos < len(l.text) && l.text[l.pos] != '\n' && l.text[l.pos] != '\r' {
+		l.pos++
 	}
 }

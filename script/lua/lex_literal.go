@@ -2,10 +2,10 @@ package lua
 
 import "strings"
 
-// lexical fails with the text of the token up to here.
-func (l *lexer) lexical(text string) { l.failNear(text, cString(l.text[l.start:l.at])) }
+// failLexical fails with the text of the token up to here.
+func (l *lexer) failLexical(text string) { l.failNear(text, cString(l.text[l.start:l.pos])) }
 
-// bracket returns how many = the long bracket at l.at has. It returns -1 for a plain [, and less if there is neither.
+// bracket returns the number of = in the long bracket at l.pos. It returns -1 for a plain [, and less if it is neither.
 func (l *lexer) bracket() int {
 	n := 0
 	for l.peekByte(1+n) == '=' {
@@ -15,41 +15,41 @@ func (l *lexer) bracket() int {
 		return n
 	}
 	if n > 0 {
-		l.at += 1 + n
+		l.pos += 1 + n
 	}
 	return -1 - n
 }
 
 // long reads a string or comment in long brackets.
 func (l *lexer) long(level int, what string) string {
-	l.at += level + 2
+	l.pos += level + 2
 	if c := l.peekByte(0); c == '\n' || c == '\r' {
 		l.newline()
 	}
 	end := "]" + strings.Repeat("=", level) + "]"
 	var b []byte // the text before from, if it has line ends other than \n
-	from := l.at
-	for l.at < len(l.text) {
-		switch c := l.text[l.at]; c {
+	from := l.pos
+	for l.pos < len(l.text) {
+		switch c := l.text[l.pos]; c {
 		case ']':
-			if strings.HasPrefix(l.text[l.at:], end) {
-				s := l.text[from:l.at]
-				l.at += len(end)
+			if strings.HasPrefix(l.text[l.pos:], end) {
+				s := l.text[from:l.pos]
+				l.pos += len(end)
 				if b != nil {
 					return string(append(b, s...))
 				}
 				return s
 			}
-			l.at++
+			l.pos++
 		case '\n', '\r':
-			at := l.at
+			at := l.pos
 			l.newline()
-			if c != '\n' || l.at != at+1 {
+			if c != '\n' || l.pos != at+1 {
 				b = append(append(b, l.text[from:at]...), '\n')
-				from = l.at
+				from = l.pos
 			}
 		default:
-			l.at++
+			l.pos++
 		}
 	}
 	l.failNear("unfinished long "+what, tokenEnd.String())
@@ -58,46 +58,46 @@ func (l *lexer) long(level int, what string) string {
 
 // quoted reads a string in quotes.
 func (l *lexer) quoted(quote byte) {
-	l.at++
+	l.pos++
 	var b []byte
-	from := l.at
+	from := l.pos
 	for {
-		if l.at >= len(l.text) {
+		if l.pos >= len(l.text) {
 			l.failNear("unfinished string", tokenEnd.String())
 		}
-		switch c := l.text[l.at]; c {
+		switch c := l.text[l.pos]; c {
 		case quote:
-			l.kind, l.name = tokenString, l.text[from:l.at]
+			l.kind, l.name = tokenString, l.text[from:l.pos]
 			if b != nil {
 				l.name = string(append(b, l.name...))
 			}
-			l.at++
+			l.pos++
 			return
 		case '\n', '\r':
-			l.failNear("unfinished string", cString(string(quote)+string(b)+l.text[from:l.at]))
+			l.failNear("unfinished string", cString(string(quote)+string(b)+l.text[from:l.pos]))
 		case '\\':
-			b = append(b, l.text[from:l.at]...)
-			l.at++
+			b = append(b, l.text[from:l.pos]...)
+			l.pos++
 			b = l.escape(b)
-			from = l.at
+			from = l.pos
 		default:
-			l.at++
+			l.pos++
 		}
 	}
 }
 
-// escape reads what stands behind a backslash.
+// escape reads what follows a backslash.
 func (l *lexer) escape(b []byte) []byte {
-	if l.at >= len(l.text) {
+	if l.pos >= len(l.text) {
 		return b // quoted finds that the string is unfinished
 	}
-	c := l.text[l.at]
+	c := l.text[l.pos]
 	if c == '\n' || c == '\r' {
 		l.newline()
 		return append(b, '\n')
 	}
 	if !isDigit(c) {
-		l.at++
+		l.pos++
 		if i := strings.IndexByte("abfnrtv", c); i >= 0 {
 			c = "\a\b\f\n\r\t\v"[i]
 		}
@@ -105,8 +105,8 @@ func (l *lexer) escape(b []byte) []byte {
 	}
 	n := 0
 	for i := 0; i < 3 && isDigit(l.peekByte(0)); i++ {
-		n = n*10 + int(l.text[l.at]-'0')
-		l.at++
+		n = n*10 + int(l.text[l.pos]-'0')
+		l.pos++
 	}
 	if n > 255 {
 		l.failNear("escape sequence too large", cString(l.text[l.start:l.start+1]+string(b)))
@@ -117,21 +117,21 @@ func (l *lexer) escape(b []byte) []byte {
 // numeral reads a number. It first takes all characters that may belong to it, and then finds the value.
 func (l *lexer) numeral() {
 	for isDigit(l.peekByte(0)) || l.peekByte(0) == '.' {
-		l.at++
+		l.pos++
 	}
 	if l.peekByte(0)|0x20 == 'e' {
-		l.at++
+		l.pos++
 		if c := l.peekByte(0); c == '+' || c == '-' {
-			l.at++
+			l.pos++
 		}
 	}
 	for isDigit(l.peekByte(0)) || isLetter(l.peekByte(0)) {
-		l.at++
+		l.pos++
 	}
-	f, ok := ParseNumber(l.text[l.start:l.at])
-	l.meter(ScanSteps(l.text[l.start:l.at], f), 0)
+	f, ok := ParseNumber(l.text[l.start:l.pos])
+	l.meter(ScanSteps(l.text[l.start:l.pos], f), 0)
 	if !ok {
-		l.lexical("malformed number")
+		l.failLexical("malformed number")
 	}
 	l.kind, l.number = tokenNumber, f
 }

@@ -2,10 +2,9 @@ package lua
 
 import "fmt"
 
-// A script is limited in steps, in memory and in the depth of its calls. All three are counted from what the script does, and never
-// measured. So a script ends at the same point on every machine.
+// A script is limited in steps, in memory and in call depth. All three are counted from what the script does, never measured. So a script is aborted at the same point on every machine.
 
-// Steps of what the engine does. One is about 5 ns of work.
+// Steps for the engine's operations. One step is about 5 ns of work.
 const (
 	stepsLoop      = 1
 	stepsCall      = 3
@@ -20,10 +19,10 @@ const (
 	stepsResume    = 40
 
 	bytesPerStep = 16
-	nodesPerStep = 8 // a call, and a round of a loop, cost one step more for this many nodes of the syntax tree
+	nodesPerStep = 8 // a call or a loop iteration costs one extra step per this many nodes of the syntax tree
 )
 
-// Bytes that objects count for.
+// Accounted sizes of objects, in bytes.
 const (
 	bytesString  = 40 // plus its length
 	bytesTable   = 64
@@ -31,7 +30,7 @@ const (
 	bytesNode    = 40
 	bytesClosure = 64
 	bytesUpvalue = 8
-	bytesCell    = 24       // by the strict rules
+	bytesCell    = 24       // under the strict rules
 	bytesThread  = 24 << 10 // including its goroutine
 	bytesHeight  = 150      // of a goroutine's stack, for one nested Go call
 )
@@ -41,10 +40,10 @@ type Limits struct {
 	Steps int64 // about 5 ns each
 	Bytes int64 // of all values in use at the same time
 
-	// Strict counts all work and memory: see strict.go. Leave it out only to repeat a run that was made without it.
+	// Strict counts all work and memory: see strict.go. Omit it only to replay a run that was made without it.
 	Strict bool
 
-	// Redis74 tells scripts the version 7.4 of Redis, not 7.0. The interpreter does not use it.
+	// Redis74 makes scripts see Redis version 7.4 instead of 7.0. The interpreter does not use it.
 	Redis74 bool
 }
 
@@ -59,7 +58,7 @@ const (
 	Bytes
 )
 
-// LimitError ends a run that passed a limit. No pcall catches it.
+// LimitError aborts a run that exceeded a limit. No pcall catches it.
 type LimitError struct {
 	Resource Resource
 	Limit    int64
@@ -72,51 +71,49 @@ func (e *LimitError) Error() string {
 	return fmt.Sprintf("the script holds more than %d bytes of memory", e.Limit)
 }
 
-// Charge counts steps, and ends the script when none are left. Library functions charge for their loops, about one step for 5 ns of work.
+// Charge counts steps, and aborts the script when none are left. Library functions charge for their loops, about one step per 5 ns of work.
 func (s *State) Charge(steps int) {
 	s.steps -= int64(steps)
 	if s.steps < 0 {
-		s.spent()
+		s.stepsExhausted()
 	}
 }
 
-// Grow counts bytes, and ends the script if its values take too much memory. Call it before you allocate anything whose size a script can
-// choose. NewString, NewTable and Table.Set call it themselves.
+// Grow counts bytes, and aborts the script if its values take too much memory. Call it before you allocate anything whose size a script can choose. NewString, NewTable and Table.Set call it themselves.
 func (s *State) Grow(bytes int) {
-	if s.room -= int64(bytes); s.room < 0 {
-		s.count(int64(bytes))
+	if s.allocBudget -= int64(bytes); s.allocBudget < 0 {
+		s.countMemory(int64(bytes))
 	}
 }
 
-// pauseEvery is how many steps a script runs between two calls of the function of OnPause, which takes about a millisecond.
+// pauseEvery is the number of steps between two calls of the OnPause function, about a millisecond's worth.
 const pauseEvery = 200_000
 
-// OnPause sets a function that later runs call every millisecond or so. The function may let others use what the script occupies. It ends
-// the script by returning false. It must not touch the state. Nil removes the function.
+// OnPause sets a function that later runs call about every millisecond. The function may temporarily release what the script occupies, and aborts the script by returning false. It must not touch the state. Nil removes the function.
 func (s *State) OnPause(f func() bool) { s.pause = f }
 
-// portion moves the steps up to the next pause from rest to steps.
-func (s *State) portion() {
-	s.steps = s.rest
+// refillSteps moves the steps up to the next pause from reserveSteps to steps.
+func (s *State) refillSteps() {
+	s.steps = s.reserveSteps
 	if s.pause != nil {
-		s.steps = min(s.rest, pauseEvery)
+		s.steps = min(s.reserveSteps, pauseEvery)
 	}
-	s.rest -= s.steps
+	s.reserveSteps -= s.steps
 }
 
-// spent is called when State.steps is below 0. The script goes on if rest has more.
-func (s *State) spent() {
-	if s.rest += s.steps; s.rest >= 0 {
-		if s.portion(); s.pause() {
+// stepsExhausted is called when State.steps is negative. The script continues if reserveSteps has more.
+func (s *State) stepsExhausted() {
+	if s.reserveSteps += s.steps; s.reserveSteps >= 0 {
+		if s.refillSteps(); s.pause() {
 			return
 		}
 	}
-	s.steps, s.rest = -1, 0
-	s.stop(Steps)
+	s.steps, s.reserveSteps = -1, 0
+	s.abort(Steps)
 }
 
-// stop ends the script.
-func (s *State) stop(r Resource) {
+// abort aborts the script with a LimitError.
+func (s *State) abort(r Resource) {
 	limit := s.limits.Steps
 	if r == Bytes {
 		limit = s.limits.Bytes

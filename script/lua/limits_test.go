@@ -79,8 +79,8 @@ func TestStepsAreExact(t *testing.T) {
 	}
 }
 
-// TestFaultsPass: a panic of the program in a library function is not reported as an error of the script, and the script cannot catch it.
-func TestFaultsPass(t *testing.T) {
+// TestGoPanicsPropagate: a Go panic in a library function is not reported as an error of the script, and the script cannot catch it.
+func TestGoPanicsPropagate(t *testing.T) {
 	s := NewState()
 	s.AddBase()
 	s.Register(s.Globals(), Entry{"fault", func(*Call) { panic("a fault") }})

@@ -8,37 +8,37 @@ import (
 
 // AddMath adds the table math.
 func (s *State) AddMath() {
-	chance := new(sequence)
-	s.OnRun(func() { chance.seed(s.seed) })
+	rng := new(rand48)
+	s.OnRun(func() { rng.seed(s.seed) })
 	functions := []Entry{
-		{"abs", ofOne(math.Abs)},
-		{"acos", slow(exact.Acos)},
-		{"asin", slow(exact.Asin)},
-		{"atan2", ofTwo(exact.Atan2)},
-		{"atan", slow(exact.Atan)},
-		{"ceil", ofOne(math.Ceil)},
-		{"cosh", slow(exact.Cosh)},
-		{"cos", slow(exact.Cos)},
-		{"deg", ofOne(func(x float64) float64 { return x / perDegree })},
-		{"exp", slow(exact.Exp)},
-		{"floor", ofOne(math.Floor)},
+		{"abs", unaryMath(math.Abs)},
+		{"acos", slowUnaryMath(exact.Acos)},
+		{"asin", slowUnaryMath(exact.Asin)},
+		{"atan2", binaryMath(exact.Atan2)},
+		{"atan", slowUnaryMath(exact.Atan)},
+		{"ceil", unaryMath(math.Ceil)},
+		{"cosh", slowUnaryMath(exact.Cosh)},
+		{"cos", slowUnaryMath(exact.Cos)},
+		{"deg", unaryMath(func(x float64) float64 { return x / perDegree })},
+		{"exp", slowUnaryMath(exact.Exp)},
+		{"floor", unaryMath(math.Floor)},
 		{"fmod", mathFmod},
 		{"frexp", mathFrexp},
 		{"ldexp", mathLdexp},
-		{"log10", slow(exact.Log10)},
-		{"log", slow(exact.Log)},
+		{"log10", slowUnaryMath(exact.Log10)},
+		{"log", slowUnaryMath(exact.Log)},
 		{"max", mathMax},
 		{"min", mathMin},
 		{"modf", mathModf},
-		{"pow", ofTwo(exact.Pow)},
-		{"rad", ofOne(func(x float64) float64 { return x * perDegree })},
-		{"random", chance.random},
-		{"randomseed", func(c *Call) { chance.seed(uint32(c.int32(1))) }},
-		{"sinh", slow(exact.Sinh)},
-		{"sin", slow(exact.Sin)},
-		{"sqrt", ofOne(math.Sqrt)},
-		{"tanh", slow(exact.Tanh)},
-		{"tan", slow(exact.Tan)},
+		{"pow", binaryMath(exact.Pow)},
+		{"rad", unaryMath(func(x float64) float64 { return x * perDegree })},
+		{"random", rng.random},
+		{"randomseed", func(c *Call) { rng.seed(uint32(c.int32(1))) }},
+		{"sinh", slowUnaryMath(exact.Sinh)},
+		{"sin", slowUnaryMath(exact.Sin)},
+		{"sqrt", unaryMath(math.Sqrt)},
+		{"tanh", slowUnaryMath(exact.Tanh)},
+		{"tan", slowUnaryMath(exact.Tan)},
 	}
 	lib := s.NewTable(0, len(functions))
 	s.Register(lib, functions...)
@@ -51,19 +51,19 @@ func (s *State) AddMath() {
 // perDegree is π/180, from the nearest double to π.
 const perDegree = float64(float64(math.Pi) / 180)
 
-func ofOne(f func(float64) float64) Function {
+func unaryMath(f func(float64) float64) Function {
 	return func(c *Call) { c.Return(Number(f(c.Number(1)))) }
 }
 
-// slow is ofOne for functions that sum a series.
-func slow(f func(float64) float64) Function {
+// slowUnaryMath is unaryMath for functions that sum a series.
+func slowUnaryMath(f func(float64) float64) Function {
 	return func(c *Call) {
 		c.Charge(mathSteps)
 		c.Return(Number(f(c.Number(1))))
 	}
 }
 
-func ofTwo(f func(x, y float64) float64) Function {
+func binaryMath(f func(x, y float64) float64) Function {
 	return func(c *Call) {
 		c.Charge(mathSteps)
 		y := c.Number(2) // read first, since Lua checks it first
@@ -80,7 +80,7 @@ func mathFmod(c *Call) {
 	y, x := c.Number(2), c.Number(1)
 	_, high := math.Frexp(x)
 	_, low := math.Frexp(y)
-	c.Work(workOfBit * max(high-low, 0))
+	c.ChargeStrict(workOfBit * max(high-low, 0))
 	c.Return(Number(math.Mod(x, y)))
 }
 
@@ -127,17 +127,17 @@ func mathMin(c *Call) {
 // Seed sets the seed of math.random for later runs, until a script sets its own. Runs with equal seeds get equal numbers.
 func (s *State) Seed(n uint32) { s.seed = n }
 
-// sequence generates the numbers of math.random, which are those of POSIX' lrand48, as in Redis.
-type sequence uint64
+// rand48 generates the numbers of math.random, which are those of POSIX' lrand48, as in Redis.
+type rand48 uint64
 
-func (q *sequence) seed(n uint32) { *q = sequence(n)<<16 | 0x330e }
+func (q *rand48) seed(n uint32) { *q = rand48(n)<<16 | 0x330e }
 
-func (q *sequence) next() uint32 {
+func (q *rand48) next() uint32 {
 	*q = (*q*0x5deece66d + 0xb) & (1<<48 - 1)
 	return uint32(*q >> 17)
 }
 
-func (q *sequence) random(c *Call) {
+func (q *rand48) random(c *Call) {
 	r := float64(q.next()%math.MaxInt32) / math.MaxInt32
 	low, high := 1, 0
 	switch c.Len() {

@@ -1,25 +1,23 @@
 package lua
 
 const (
-	roomMin     = 16 << 20 // bytes that a run makes before values in use are first counted
-	stepsSeen   = 2        // charged for each value that a count meets
-	workOfSeen  = 6        // by the strict rules in addition, since Go's collector passes them about as often
-	excessShare = 4        // by the strict rules, values in use pass the limit by at most this part of it before they are counted
-	shared      = 255      // the era of constants: they are not counted, and nobody may write to them
+	allocBudgetMin = 16 << 20 // bytes that a run may allocate before the first memory count
+	stepsPerVisit  = 2        // charged for each value that a count visits
+	workPerVisit   = 6        // extra under the strict rules, because Go's collector scans them about as often
+	excessShare    = 4        // under the strict rules, live values exceed the limit by at most 1/excessShare of it before they are counted
+	sharedEpoch    = 255      // marks constants: they are not counted, and must not be written to
 )
 
-// count is called when room is used up by a request of some bytes. It adds up the memory of all reachable values, and ends the script if
-// that is too much. Otherwise it sets room to at least the size that it found. So the cost of counting is a fixed share of the cost of
-// running.
-func (s *State) count(request int64) {
-	if s.walk++; s.walk == 0 {
-		s.era = s.era%(shared-1) + 1
+// countMemory is called when a request for some bytes exhausts allocBudget. It adds up the memory of all reachable values, and aborts the script if that exceeds the limit. Otherwise it sets allocBudget in proportion to the size that it found, so that counting costs a fixed share of the running time.
+func (s *State) countMemory(request int64) {
+	if s.mark++; s.mark == 0 {
+		s.epoch = s.epoch%(sharedEpoch-1) + 1
 	}
-	w := census{state: s, made: s.total() - request, bytes: s.keptBytes}
-	w.values(s.kept)
+	w := memoryCounter{state: s, allocated: s.totalAllocated() - request, bytes: s.retainedBytes}
+	w.values(s.retained)
 	w.value(s.globals.value())
-	if s.texts != nil {
-		w.value(s.texts.value())
+	if s.stringMeta != nil {
+		w.value(s.stringMeta.value())
 	}
 	for c, t := s.top, s.thread; ; c, t = t.resumer.top, t.resumer {
 		w.calls(c)
@@ -31,37 +29,36 @@ func (s *State) count(request int64) {
 		w.value(t.value())
 	}
 	w.run()
-	s.Charge(w.seen * stepsSeen)
-	s.Work(w.seen * workOfSeen)
+	s.Charge(w.visited * stepsPerVisit)
+	s.ChargeStrict(w.visited * workPerVisit)
 	if w.bytes+request > s.limits.Bytes {
-		s.stop(Bytes)
+		s.abort(Bytes)
 	}
-	s.made += s.given - s.room
-	s.given = max(min(roomMin, s.limits.Bytes), w.bytes+request)
+	s.allocatedBefore += s.initialBudget - s.allocBudget
+	s.initialBudget = max(min(allocBudgetMin, s.limits.Bytes), w.bytes+request)
 	switch {
 	case !s.limits.Strict:
-	case s.passing:
-		s.given = 0 // the next request counts again, and sweeps
+	case s.sweepDisabled:
+		s.initialBudget = 0 // the next request counts again, and sweeps
 	default:
 		s.sweep()
-		s.given = min(s.given, max(s.limits.Bytes-w.bytes-request, s.limits.Bytes/excessShare))
+		s.initialBudget = min(s.initialBudget, max(s.limits.Bytes-w.bytes-request, s.limits.Bytes/excessShare))
 	}
-	s.room = s.given
+	s.allocBudget = s.initialBudget
 }
 
-// census visits all reachable values. It marks each with the number of the count. That number repeats after 16 million counts, so marks of
-// earlier counts need not be removed.
-type census struct {
-	state *State
-	made  int64   // bytes that the run had made before this count
-	todo  []Value // tables, functions and threads whose content is still to be visited
-	bytes int64
-	seen  int
+// memoryCounter visits all reachable values, and marks each with the number of the count. That number repeats only after 16 million counts, so earlier marks need not be cleared.
+type memoryCounter struct {
+	state     *State
+	allocated int64   // bytes that the run had allocated before this count
+	todo      []Value // tables, functions and threads whose content is still to be visited
+	bytes     int64
+	visited   int
 }
 
-func (w *census) value(v Value) {
-	w.seen++
-	if v.p == nil || v.p.era == shared || v.p.walk == w.state.walk && v.p.era == w.state.era {
+func (w *memoryCounter) value(v Value) {
+	w.visited++
+	if v.p == nil || v.p.epoch == sharedEpoch || v.p.mark == w.state.mark && v.p.epoch == w.state.epoch {
 		return
 	}
 	switch v.p.kind {
@@ -72,31 +69,31 @@ func (w *census) value(v Value) {
 	default:
 		return
 	}
-	v.p.era, v.p.walk = w.state.era, w.state.walk
+	v.p.epoch, v.p.mark = w.state.epoch, w.state.mark
 }
 
-// once counts the bytes of an object that is not a value, unless this count has met it before.
-func (w *census) once(h *header, bytes int) {
-	if s := w.state; s.limits.Strict && (h.walk != s.walk || h.era != s.era) {
-		h.era, h.walk = s.era, s.walk
+// addOnce counts the bytes of an object that is not a value, unless this count has already visited it.
+func (w *memoryCounter) addOnce(h *header, bytes int) {
+	if s := w.state; s.limits.Strict && (h.mark != s.mark || h.epoch != s.epoch) {
+		h.epoch, h.mark = s.epoch, s.mark
 		w.bytes += int64(bytes)
 	}
 }
 
 // slots counts the memory of a list, without that of its values.
-func (w *census) slots(list []Value) {
+func (w *memoryCounter) slots(list []Value) {
 	if w.state.limits.Strict {
 		w.bytes += bytesSlot * int64(len(list))
 	}
 }
 
-func (w *census) values(all []Value) {
+func (w *memoryCounter) values(all []Value) {
 	for _, v := range all {
 		w.value(v)
 	}
 }
 
-func (w *census) run() {
+func (w *memoryCounter) run() {
 	for len(w.todo) > 0 {
 		v := w.todo[len(w.todo)-1]
 		w.todo = w.todo[:len(w.todo)-1]
@@ -114,22 +111,22 @@ func (w *census) run() {
 			}
 		case KindFunction:
 			f := v.fn()
-			w.bytes += bytesClosure + bytesUpvalue*int64(len(f.upvalues)) + bytesSlot*int64(len(f.holds)) + int64(f.size)
-			w.values(f.holds)
+			w.bytes += bytesClosure + bytesUpvalue*int64(len(f.upvalues)) + bytesSlot*int64(len(f.refs)) + int64(f.size)
+			w.values(f.refs)
 			if f.proto != nil && f.proto.loaded != nil {
-				w.once(&f.proto.loaded.header, f.proto.loaded.bytes)
+				w.addOnce(&f.proto.loaded.header, f.proto.loaded.bytes)
 			}
 			for _, u := range f.upvalues {
 				w.value(u.v)
-				w.once(&u.header, bytesCell)
+				w.addOnce(&u.header, bytesCell)
 			}
 		case KindThread:
 			t := v.thread()
-			w.bytes += bytesThread + int64(t.stack)
+			w.bytes += bytesThread + int64(t.stackBytes)
 			w.value(t.body)
 			w.values(t.transfer)
 			w.slots(t.transfer)
-			if t.status == suspended && t.top != nil { // the others are among the callers, which count visits
+			if t.status == suspended && t.top != nil { // the others are among the callers, which countMemory visits
 				w.calls(t.top)
 			}
 		}
@@ -137,7 +134,7 @@ func (w *census) run() {
 }
 
 // calls visits the registers and arguments of a call and of its callers.
-func (w *census) calls(c *Call) {
+func (w *memoryCounter) calls(c *Call) {
 	strict := w.state.limits.Strict
 	for top := c; c != nil; c = c.prev {
 		if c.fn == nil {
@@ -150,21 +147,21 @@ func (w *census) calls(c *Call) {
 				w.slots(c.args)
 				w.values(c.values())
 			}
-			if c.held >= 0 {
-				w.bytes += int64(c.held)
+			if c.pinnedBytes >= 0 {
+				w.bytes += int64(c.pinnedBytes)
 			} else {
-				w.bytes += w.made - int64(-1-c.held)
+				w.bytes += w.allocated - int64(-1-c.pinnedBytes)
 			}
 			continue
 		}
 		p := c.fn.proto
 		live := int(p.sites[c.site].live)
 		if strict && c != top {
-			live = c.handed()
+			live = c.ownRegisters()
 		}
 		for _, v := range c.regs[:live] {
 			if v.p != nil && v.p.kind == kindCell {
-				w.once(v.p, bytesCell)
+				w.addOnce(v.p, bytesCell)
 				v = v.cell().v
 			}
 			w.value(v)
@@ -176,13 +173,11 @@ func (w *census) calls(c *Call) {
 	}
 }
 
-// Hold tells the count of memory how many bytes a library function holds while it calls back, such as a text that it builds. The last call
-// counts, until the function returns.
-func (c *Call) Hold(bytes int) { c.held = bytes }
+// Pin tells the memory count how many bytes a library function holds while it calls back, such as a text that it builds. Each call replaces the previous amount, which applies until the function returns.
+func (c *Call) Pin(bytes int) { c.pinnedBytes = bytes }
 
-// HoldAll tells the count of memory that everything that the function makes from now on is in use until it returns. Functions that build
-// tables need it, since nothing refers to those tables before.
-func (c *Call) HoldAll() { c.held = -1 - int(c.total()) }
+// PinAll tells the memory count that everything that the function allocates from now on is in use until it returns. Functions that build tables need it, because nothing refers to those tables yet.
+func (c *Call) PinAll() { c.pinnedBytes = -1 - int(c.totalAllocated()) }
 
-// total returns how many bytes the run has made.
-func (s *State) total() int64 { return s.made + s.given - s.room }
+// totalAllocated returns how many bytes the run has made.
+func (s *State) totalAllocated() int64 { return s.allocatedBefore + s.initialBudget - s.allocBudget }

@@ -35,18 +35,18 @@ var eventNames = func() (names [events]*str) {
 }()
 
 const (
-	eventsKept   = eventCall + 1 // events whose absence a metatable notes in Table.lacks
+	cachedEvents = eventCall + 1 // events whose absence a metatable caches in Table.absentEvents
 	metaDepthMax = 100           // how many tables __index and __newindex may lead through
 )
 
 // event returns a metamethod of a metatable, which may be nil.
 func (t *Table) event(e event) Value {
-	if t == nil || t.lacks&(1<<e) != 0 && e < eventsKept {
+	if t == nil || t.absentEvents&(1<<e) != 0 && e < cachedEvents {
 		return Nil
 	}
 	v := t.getString(eventNames[e])
-	if v.IsNil() && e < eventsKept {
-		t.lacks |= 1 << e
+	if v.IsNil() && e < cachedEvents {
+		t.absentEvents |= 1 << e
 	}
 	return v
 }
@@ -57,7 +57,7 @@ func (s *State) metatable(v Value) *Table {
 	case KindTable:
 		return v.table().meta
 	case KindString:
-		return s.texts
+		return s.stringMeta
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (s *State) metatable(v Value) *Table {
 // Index is v[key], with metamethods.
 func (s *State) Index(v, key Value) Value {
 	for i := range metaDepthMax {
-		s.hop(i)
+		s.chargeHop(i)
 		var handler Value
 		if v.isTable() {
 			t := v.table()
@@ -90,7 +90,7 @@ func (s *State) Index(v, key Value) Value {
 // SetIndex is v[key] = value, with metamethods. It raises an error for read-only tables.
 func (s *State) SetIndex(v, key, value Value) {
 	for i := range metaDepthMax {
-		s.hop(i)
+		s.chargeHop(i)
 		var handler Value
 		if v.isTable() {
 			t := v.table()
@@ -98,13 +98,13 @@ func (s *State) SetIndex(v, key, value Value) {
 				s.fail(readOnlyText)
 			}
 			s.checkKey(key)
-			place := t.slot(key) // as in Lua, the key exists from now on, whatever the metamethod does
-			if !place.IsNil() || t.meta == nil {
-				*place = value
+			slot := t.slot(key) // as in Lua, the key exists from now on, whatever the metamethod does
+			if !slot.IsNil() || t.meta == nil {
+				*slot = value
 				return
 			}
 			if handler = t.meta.event(eventNewIndex); handler.IsNil() {
-				*place = value
+				*slot = value
 				return
 			}
 		} else if handler = s.metatable(v).event(eventNewIndex); handler.IsNil() {
@@ -140,18 +140,18 @@ func (s *State) ToString(v Value) Value {
 	case KindString:
 		return v
 	case KindNumber:
-		s.Work(FormatSteps(v.float()))
+		s.ChargeStrict(FormatSteps(v.float()))
 		return s.NewString(FormatNumber(v.float()))
 	case KindNil:
 		return s.NewString("nil")
 	case KindBoolean:
 		return s.NewString(fmt.Sprint(v.n != 0))
 	}
-	s.Work(3 * workOfFloat)
+	s.ChargeStrict(3 * workOfFloat)
 	return s.NewString(s.address(v))
 }
 
-// address returns a text for a value that has none of its own. Redis shows its address in memory, which would differ between replicas.
+// address returns a fake address for a table, function, thread or userdata. Redis shows the real address, which would differ between replicas.
 func (s *State) address(v Value) string {
 	const base, size = 0x7f0000000000, 64
 	var serial uint32

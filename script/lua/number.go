@@ -35,24 +35,23 @@ const digitsShown = 14 // of a number
 // FormatNumber returns a number as tostring shows it, which is C's %.14g.
 func FormatNumber(f float64) string {
 	if i := int64(f); float64(i) == f && uint64(i-1) < 1e14-1 {
-		return strconv.FormatInt(i, 10) // small ones take no memory
+		return strconv.FormatInt(i, 10) // small integers need no allocation
 	}
-	var room [32]byte
-	return string(FormatFloat(room[:0], f, digitsShown))
+	var buf [32]byte
+	return string(FormatFloat(buf[:0], f, digitsShown))
 }
 
 // ParseNumber reads a number as tonumber does: decimal or hexadecimal, with blanks around it.
 func ParseNumber(s string) (f float64, ok bool) {
 	f, n := ScanNumber(s)
-	if n == 0 || n < len(s) { // some are neither a number nor end where C ends them
+	if n == 0 || n < len(s) { // retry without blanks and up to the first zero byte, as C does
 		s = strings.Trim(cString(s), blanks)
 		f, n = ScanNumber(s)
 	}
 	return f, n > 0 && n == len(s)
 }
 
-// ToInt converts a number as a C cast does on Redis' machines: it rounds towards 0, and a number that does not fit becomes the lowest
-// integer.
+// ToInt converts a number like a C cast on x86-64: it rounds toward 0, and a number that does not fit becomes the lowest integer.
 func ToInt(f float64) int {
 	if f >= -1<<63 && f < 1<<63 {
 		return int(f)

@@ -38,7 +38,7 @@ func ScanNumber(s string) (f float64, n int) {
 	if end == at {
 		return 0, 0
 	}
-	if end-at <= 15 { // mostly a whole number
+	if end-at <= 15 { // usually an integer
 		whole, i := 0, at
 		for ; i < end && isDigit(s[i]); i++ {
 			whole = 10*whole + int(s[i]-'0')

@@ -16,11 +16,11 @@ type parser struct {
 // parse reads a whole text. It panics with a *SyntaxError if the text is wrong.
 func parse(u *unit, text string) *body {
 	main := &body{variadic: true}
-	p := &parser{lexer: lexer{unit: u, chunk: shownSource(u.source), text: text, line: 1, last: 1}, constants: map[string]Value{}}
+	p := &parser{lexer: lexer{unit: u, chunk: shownSource(u.source), text: text, line: 1, lastLine: 1}, constants: map[string]Value{}}
 	p.scope = &scope{body: main}
-	if len(text) > 0 && text[0] == '#' { // a first line for the shell, as in program files
-		for p.at < len(text) && text[p.at] != '\n' {
-			p.at++
+	if len(text) > 0 && text[0] == '#' { // a shebang line
+		for p.pos < len(text) && text[p.pos] != '\n' {
+			p.pos++
 		}
 	}
 	p.next()
@@ -37,7 +37,7 @@ func (p *parser) constant(s string) Value {
 	if !ok {
 		v = String(s)
 		if p.loaded != nil { // the string may outlive the code, and must count then
-			v.p.era, v.str().text = 0, strings.Clone(s)
+			v.p.epoch, v.str().text = 0, strings.Clone(s)
 		}
 		p.constants[s] = v
 	}
@@ -54,7 +54,7 @@ func (p *parser) leave() { p.depth-- }
 
 func (p *parser) expected(t token) { p.fail("'" + t.String() + "' expected") }
 
-// accept skips the present token if it is t.
+// accept skips the current token if it is t.
 func (p *parser) accept(t token) bool {
 	if p.kind != t {
 		return false
@@ -255,7 +255,7 @@ func (p *parser) localStatement() statement {
 	if p.accept('=') {
 		d.values = p.expressions()
 	}
-	d.line = p.last
+	d.line = p.lastLine
 	for _, l := range d.locals {
 		p.declare(l)
 	}
@@ -273,7 +273,7 @@ func (p *parser) functionStatement(line int) statement {
 		p.next()
 		key := p.identifier()
 		name = key
-		target = &index{target, &constant{p.constant(key)}, p.last}
+		target = &index{target, &constant{p.constant(key)}, p.lastLine}
 	}
 	f := p.function(name, method, line)
 	return &assignment{[]expression{target}, []expression{f}, line}
@@ -302,6 +302,6 @@ func (p *parser) expressionStatement() statement {
 	}
 	p.expect('=')
 	a.values = p.expressions()
-	a.line = p.last
+	a.line = p.lastLine
 	return a
 }

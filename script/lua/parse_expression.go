@@ -46,7 +46,7 @@ func (p *parser) operation(above int) expression {
 		left = p.simple()
 	}
 	for links := 0; ; links++ {
-		p.link(links)
+		p.checkChainLength(links)
 		op := p.kind
 		binds, right := priorities(op)
 		if binds <= above {
@@ -57,8 +57,8 @@ func (p *parser) operation(above int) expression {
 	}
 }
 
-// link limits rows of operators or calls, since each one makes the syntax tree deeper.
-func (p *parser) link(n int) {
+// checkChainLength limits chains of operators or calls, because each link makes the syntax tree deeper.
+func (p *parser) checkChainLength(n int) {
 	if n > linksMax {
 		p.fail("function or expression too complex")
 	}
@@ -74,20 +74,20 @@ func (p *parser) unary(op token, of expression) expression {
 			return &constant{Bool(!c.value.Truth())}
 		}
 	}
-	return &unary{op, of, p.last}
+	return &unary{op, of, p.lastLine}
 }
 
 func (p *parser) join(op token, left, right expression) expression {
 	if op == tokenConcat {
-		if c, ok := right.(*chain); ok {
+		if c, ok := right.(*concatChain); ok {
 			c.parts = append([]expression{left}, c.parts...)
 			return c
 		}
-		return &chain{[]expression{left, right}, p.last}
+		return &concatChain{[]expression{left, right}, p.lastLine}
 	}
 	a, ok1 := left.(*constant)
 	if ok1 && (op == tokenAnd && a.value.Truth() || op == tokenOr && !a.value.Truth()) {
-		return alone(right)
+		return singleValue(right)
 	}
 	b, ok2 := right.(*constant)
 	if ok1 && ok2 && a.value.isNumber() && b.value.isNumber() && isArithmetic(op) {
@@ -96,7 +96,7 @@ func (p *parser) join(op token, left, right expression) expression {
 			return &constant{Number(f)}
 		}
 	}
-	return &binary{op, left, right, p.last}
+	return &binary{op, left, right, p.lastLine}
 }
 
 func isArithmetic(op token) bool {
@@ -147,7 +147,7 @@ func (p *parser) primary() expression {
 		p.next()
 		e := p.expression()
 		p.close(')', '(', line)
-		return alone(e)
+		return singleValue(e)
 	case tokenName:
 		e := p.resolve(p.name)
 		p.next()
@@ -157,8 +157,8 @@ func (p *parser) primary() expression {
 	return nil
 }
 
-// alone restricts an expression in parentheses: it has one value, and cannot be assigned to.
-func alone(e expression) expression {
+// singleValue restricts an expression in parentheses: it has one value, and cannot be assigned to.
+func singleValue(e expression) expression {
 	switch e.(type) {
 	case *call, *dots, *localRef, *upvalue, *global, *index:
 		return &single{e}
@@ -170,17 +170,17 @@ func alone(e expression) expression {
 func (p *parser) suffixed() expression {
 	e := p.primary()
 	for links := 0; ; links++ {
-		p.link(links)
+		p.checkChainLength(links)
 		switch p.kind {
 		case '.':
 			p.next()
 			key := p.identifier()
-			e = &index{e, &constant{p.constant(key)}, p.last}
+			e = &index{e, &constant{p.constant(key)}, p.lastLine}
 		case '[':
 			p.next()
 			key := p.expression()
 			p.expect(']')
-			e = &index{e, key, p.last}
+			e = &index{e, key, p.lastLine}
 		case ':':
 			p.next()
 			name := p.constant(p.identifier()).str()
@@ -202,7 +202,7 @@ func (p *parser) arguments(function expression, method *str) expression {
 	case '{':
 		c.args = []expression{p.table()}
 	case '(':
-		if p.line != p.last {
+		if p.line != p.lastLine {
 			p.fail("ambiguous syntax (function call x new statement)")
 		}
 		line := p.line

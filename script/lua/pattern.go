@@ -2,12 +2,11 @@ package lua
 
 import "strings"
 
-// A pattern is compiled into items, one for each thing it matches, and then tried at one position after the other:
+// A pattern is compiled into items, one for each thing it matches, and then tried at successive positions:
 //
 //	(%a+)=[%d.]*$   is   open 0, %a at least once, close 0, '=', [%d.] any number of times, end of the text
 //
-// A mistake in a pattern becomes an item too. Lua reports it only when a match gets that far: "x%" finds nothing in "abc", and is an error
-// in "x".
+// A syntax error in a pattern becomes an item too, because Lua reports it only when a match gets that far: "x%" finds nothing in "abc", and is an error in "x".
 type pattern struct {
 	items    []patternItem
 	captures []captureKind
@@ -22,7 +21,7 @@ const (
 	itemOpen                      // the beginning of a capture
 	itemClose                     // its end
 	itemPosition                  // a capture of the position
-	itemBack                      // the content of a capture again
+	itemBackref                   // the content of a capture again
 	itemBalanced                  // %bxy
 	itemFrontier                  // %f[set]
 	itemEnd                       // $ at the end of the pattern
@@ -36,15 +35,15 @@ const (
 	optional            // ?
 	many                // *
 	atLeastOne
-	fewest // -
+	lazy // -
 )
 
 type patternItem struct {
-	kind   itemKind
-	repeat repetition
-	a, b   byte // the byte, the number of the capture, or the two bytes of %b
-	set    *byteSet
-	wrong  string // the error text
+	kind    itemKind
+	repeat  repetition
+	a, b    byte // the byte, the number of the capture, or the two bytes of %b
+	set     *byteSet
+	errText string // the error text
 }
 
 type captureKind uint8
@@ -129,33 +128,32 @@ func inClass(c, class byte) bool {
 	return c == 0 // z
 }
 
-// patternsKept is how many compiled patterns a state keeps, and patternKeptMax the length of the longest one, in bytes. Keeping them
-// changes no result and no count.
+// patternCacheSize is how many compiled patterns a state caches, and cachedPatternLenMax is the length of the longest one, in bytes. Caching changes no result and no charge.
 const (
-	patternsKept   = 256
-	patternKeptMax = 256
+	patternCacheSize    = 256
+	cachedPatternLenMax = 256
 )
 
-// What a pattern costs by the strict rules, whether it was kept or not.
+// The cost of a pattern under the strict rules, whether it was cached or not.
 const (
 	workOfPattern  = 20
 	workOfItem     = 5  // for each byte
-	workOfLongItem = 50 // for each byte of a pattern that is too long to be kept
+	workOfLongItem = 50 // for each byte of a pattern that is too long to be cached
 	bytesOfItem    = 80
 )
 
-// patternBytes returns the memory that a pattern counts for.
+// patternBytes returns the accounted memory of a pattern.
 func (s *State) patternBytes(text string) int {
-	if !s.limits.Strict || len(text) <= patternKeptMax {
+	if !s.limits.Strict || len(text) <= cachedPatternLenMax {
 		return 0
 	}
 	return len(text) * bytesOfItem
 }
 
-// pattern compiles a pattern, or returns the one from before.
+// pattern compiles a pattern, or returns it from the cache.
 func (s *State) pattern(text string) *pattern {
-	s.Charge(len(text) / bytesAStep)
-	s.Work(workOfPattern + len(text)*workOfItem)
+	s.Charge(len(text) / scanBytesPerStep)
+	s.ChargeStrict(workOfPattern + len(text)*workOfItem)
 	if bytes := s.patternBytes(text); bytes > 0 {
 		s.Grow(bytes)
 		s.Charge(len(text) * workOfLongItem)
@@ -164,10 +162,10 @@ func (s *State) pattern(text string) *pattern {
 		return p
 	}
 	p := compilePattern(text)
-	if len(text) > patternKeptMax {
+	if len(text) > cachedPatternLenMax {
 		return p
 	}
-	if s.patterns == nil || len(s.patterns) == patternsKept {
+	if s.patterns == nil || len(s.patterns) == patternCacheSize {
 		s.patterns = map[string]*pattern{}
 	}
 	s.patterns[strings.Clone(text)] = p
@@ -179,7 +177,7 @@ func compilePattern(text string) *pattern {
 	if i := strings.IndexByte(text, 0); i >= 0 {
 		text = text[:i]
 	}
-	p := &pattern{items: make([]patternItem, 0, min(len(text), patternKeptMax))}
+	p := &pattern{items: make([]patternItem, 0, min(len(text), cachedPatternLenMax))}
 	repeated := 0
 	for at := 0; at < len(text); {
 		var it patternItem
@@ -203,9 +201,9 @@ func compilePattern(text string) *pattern {
 	return p
 }
 
-func malformed(text string) patternItem { return patternItem{kind: itemMalformed, wrong: text} }
+func malformed(text string) patternItem { return patternItem{kind: itemMalformed, errText: text} }
 
-// item reads the item at a place, and returns the place behind it.
+// item reads the item at a position, and returns the position after it.
 func (p *pattern) item(text string, at int) (patternItem, int) {
 	c := text[at]
 	at++
@@ -270,7 +268,7 @@ func (p *pattern) escaped(text string, at int) (patternItem, int) {
 		if i < 0 || i >= len(p.captures) || p.captures[i] == captureUnfinished {
 			return malformed("invalid capture index"), at
 		}
-		return patternItem{kind: itemBack, a: byte(i)}, at
+		return patternItem{kind: itemBackref, a: byte(i)}, at
 	case isClass(c):
 		set := new(byteSet)
 		set.addClass(c)
@@ -279,7 +277,7 @@ func (p *pattern) escaped(text string, at int) (patternItem, int) {
 	return patternItem{kind: itemByte, a: c}, at
 }
 
-// setItem reads a set from behind its bracket. A ] at the beginning belongs to the set, and so does a - at either end.
+// setItem reads a set, starting after its opening bracket. A ] at the beginning belongs to the set, and so does a - at either end.
 func setItem(text string, at int) (patternItem, int) {
 	set, not := new(byteSet), false
 	if at < len(text) && text[at] == '^' {

@@ -32,7 +32,7 @@ func (m *matcher) match(at, next int) int {
 			m.starts[it.a] = at
 		case itemClose:
 			m.ends[it.a] = at
-		case itemBack:
+		case itemBackref:
 			if m.captures[it.a] == capturePosition { // Lua has no captures of positions here
 				return -1
 			}
@@ -47,7 +47,7 @@ func (m *matcher) match(at, next int) int {
 				return -1
 			}
 		case itemFrontier:
-			if it.set.has(m.around(at-1)) || !it.set.has(m.around(at)) {
+			if it.set.has(m.byteAt(at-1)) || !it.set.has(m.byteAt(at)) {
 				return -1
 			}
 		case itemEnd:
@@ -55,7 +55,7 @@ func (m *matcher) match(at, next int) int {
 				return -1
 			}
 		case itemMalformed:
-			m.Errorf("%s", it.wrong)
+			m.Errorf("%s", it.errText)
 		}
 	}
 	return at
@@ -71,7 +71,7 @@ func (m *matcher) repeated(at, next int) int {
 			}
 		}
 		return m.match(at, next+1)
-	case fewest:
+	case lazy:
 		for {
 			if end := m.match(at, next+1); end >= 0 {
 				return end
@@ -82,29 +82,29 @@ func (m *matcher) repeated(at, next int) int {
 			at++
 		}
 	}
-	least, most := at, at
+	lo, hi := at, at
 	if it.repeat == atLeastOne {
-		least++
+		lo++
 	}
-	for m.fits(it, most) {
-		most++
+	for m.fits(it, hi) {
+		hi++
 	}
-	m.Charge((most - at) / bytesAStep)
-	if next == len(m.items)-1 && most >= least {
-		return most
+	m.Charge((hi - at) / scanBytesPerStep)
+	if next == len(m.items)-1 && hi >= lo {
+		return hi
 	}
-	for ; most >= least; most-- {
-		if end := m.match(most, next+1); end >= 0 {
+	for ; hi >= lo; hi-- {
+		if end := m.match(hi, next+1); end >= 0 {
 			return end
 		}
 	}
 	return -1
 }
 
-// bytesAStep is how many bytes one step pays for when they are looked at one by one.
-const bytesAStep = 4
+// scanBytesPerStep is how many bytes one step pays for when they are examined one by one.
+const scanBytesPerStep = 4
 
-// fits reports whether an item matches the byte at a place.
+// fits reports whether an item matches the byte at a position.
 func (m *matcher) fits(it *patternItem, at int) bool {
 	if at >= len(m.text) {
 		return false
@@ -118,8 +118,8 @@ func (m *matcher) fits(it *patternItem, at int) bool {
 	return it.set.has(m.text[at])
 }
 
-// around returns the byte at a place, or 0 outside of the text.
-func (m *matcher) around(at int) byte {
+// byteAt returns the byte at a position, or 0 outside of the text.
+func (m *matcher) byteAt(at int) byte {
 	if at < 0 || at >= len(m.text) {
 		return 0
 	}
@@ -136,14 +136,14 @@ func (m *matcher) balanced(it *patternItem, at int) int {
 		switch m.text[i] {
 		case it.b:
 			if open--; open == 0 {
-				m.Charge((i - at) / bytesAStep)
+				m.Charge((i - at) / scanBytesPerStep)
 				return i + 1
 			}
 		case it.a:
 			open++
 		}
 	}
-	m.Charge((len(m.text) - at) / bytesAStep)
+	m.Charge((len(m.text) - at) / scanBytesPerStep)
 	return -1
 }
 
@@ -151,7 +151,7 @@ func (m *matcher) balanced(it *patternItem, at int) int {
 func (m *matcher) capture(i, start, end int) Value {
 	switch {
 	case i == 0 && len(m.captures) == 0:
-		return m.NewPart(m.text[start:end])
+		return m.NewSubstring(m.text[start:end])
 	case i >= len(m.captures):
 		m.Errorf("invalid capture index")
 	case m.captures[i] == captureUnfinished:
@@ -159,7 +159,7 @@ func (m *matcher) capture(i, start, end int) Value {
 	case m.captures[i] == capturePosition:
 		return Int(m.starts[i] + 1)
 	}
-	return m.NewPart(m.text[m.starts[i]:m.ends[i]])
+	return m.NewSubstring(m.text[m.starts[i]:m.ends[i]])
 }
 
 // pushCaptures returns all captures to the script. If there are none and whole is true, it returns the match.

@@ -37,15 +37,15 @@ func slowMatch(items []patternItem, text string) (longest int, ok bool) {
 		try(1)
 	case optional:
 		_ = try(1) || try(0)
-	case fewest:
+	case lazy:
 		for n := 0; n <= len(text) && !try(n); n++ {
 		}
 	default:
-		least := 0
+		lo := 0
 		if it.repeat == atLeastOne {
-			least = 1
+			lo = 1
 		}
-		for n := len(text); n >= least && !try(n); n-- {
+		for n := len(text); n >= lo && !try(n); n-- {
 		}
 	}
 	return longest, ok

@@ -33,9 +33,9 @@ func newLibraries() *lua.State {
 func TestLines(t *testing.T) { redistest.Lines(t, "testdata/libraries.lines", newLibraries) }
 
 // randomText is a literal of a string.
-func randomText(r *rand.Rand, alphabet string, most int) string {
+func randomText(r *rand.Rand, alphabet string, limit int) string {
 	var b strings.Builder
-	for range r.IntN(most + 1) {
+	for range r.IntN(limit + 1) {
 		b.WriteByte(alphabet[r.IntN(len(alphabet))])
 	}
 	return redistest.Quote(b.String())
@@ -113,12 +113,12 @@ func TestFormatsAsInRedis(t *testing.T) {
 func TestStringsAsInRedis(t *testing.T) {
 	compare(t, func(r *rand.Rand) string {
 		text := randomText(r, "abcXYZ 019\x00\xe9", 10)
-		place := func() string { return redistest.Pick(r, fmt.Sprint(r.IntN(24)-12), randomNumber(r)) }
+		pos := func() string { return redistest.Pick(r, fmt.Sprint(r.IntN(24)-12), randomNumber(r)) }
 		switch r.IntN(8) {
 		case 0:
-			return fmt.Sprintf("return string.sub(%s, %s, %s)", text, place(), place())
+			return fmt.Sprintf("return string.sub(%s, %s, %s)", text, pos(), pos())
 		case 1:
-			return fmt.Sprintf("return string.byte(%s, %s, %s)", text, place(), place())
+			return fmt.Sprintf("return string.byte(%s, %s, %s)", text, pos(), pos())
 		case 2:
 			return fmt.Sprintf("return string.rep(%s, %d)", text, r.IntN(10)-2)
 		case 3:

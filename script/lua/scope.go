@@ -15,7 +15,7 @@ type scope struct {
 	outer  *scope
 	body   *body
 	active []*local // in order of declaration
-	loops  int      // loops around the present place
+	loops  int      // loops around the current position
 }
 
 func (p *parser) declare(l *local) {

@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// TestSweepsDoNotShow puts a count of memory at one allocation after the other. The values that are on their way must survive its sweep.
-func TestSweepsDoNotShow(t *testing.T) {
+// TestSweepsAreInvisible triggers a memory count at each allocation in turn. Values in transit must survive its sweep.
+func TestSweepsAreInvisible(t *testing.T) {
 	s := NewState()
 	s.AddBase()
 	s.AddString()
 	s.AddTable()
 	var first int64 // bytes before the count
-	s.OnRun(func() { s.room, s.given = first, first })
+	s.OnRun(func() { s.allocBudget, s.initialBudget = first, first })
 	for _, text := range []string{
 		"local function f() return {}, 'a' .. 1, {2} end return {0, f()}, {x = {}, [{1} and 2] = f(), f()}",
 		"local function f(a, ...) return a, arg end local function g(...) return f(...) end return g({1}, {2}, 'a' .. 3)",
@@ -25,7 +25,7 @@ func TestSweepsDoNotShow(t *testing.T) {
 		"local function f(n, t) if n == 0 then return {t} end return (f(n - 1, t)) end return f(3000, {1}), f(3000, {2})",
 		"local t = setmetatable({}, {__call = function(_, ...) return {...}, ... end, __concat = function(a) return {} end}) return t .. 1 .. 2, t({1}, t(2))",
 	} {
-		first = roomMin
+		first = allocBudgetMin
 		want := runText(s, text)
 		if strings.HasPrefix(want, "error") {
 			t.Fatal(want)

@@ -1,35 +1,34 @@
 package lua
 
-// State is a separate environment for scripts: it has their global variables, and counts what the present run uses. One goroutine at a time
-// may use it. It can run any number of scripts, one after the other.
+// State is an isolated environment for scripts: it holds their global variables, and counts what the current run uses. One goroutine at a time may use it. It can run any number of scripts, one after the other.
 type State struct {
-	globals *Table
-	texts   *Table // the metatable of strings
-	resets  []func()
+	globals    *Table
+	stringMeta *Table // the metatable of strings
+	resets     []func()
 
 	kindNames [KindThread + 1]Value // what type returns for each kind
 
-	limits Limits
-	steps  int64                        // steps left before the next pause
-	rest   int64                        // steps left after it
-	pause  func() bool                  // see OnPause
-	room   int64                        // bytes that may be made before the next count of values in use
-	made   int64                        // bytes made before room was last set
-	given  int64                        // value of room at that time
-	used   struct{ steps, bytes int64 } // by the last run
-	serial uint32                       // number of the last object that was made
+	limits          Limits
+	steps           int64                        // steps left before the next pause
+	reserveSteps    int64                        // steps left after it
+	pause           func() bool                  // see OnPause
+	allocBudget     int64                        // bytes that may be allocated before the next memory count
+	allocatedBefore int64                        // bytes allocated before allocBudget was last set
+	initialBudget   int64                        // value of allocBudget at that time
+	used            struct{ steps, bytes int64 } // by the last run
+	serial          uint32                       // number of the last object that was created
 
-	kept      []Value // see Keep
-	keptBytes int64
-	passing   bool // values are on their way in registers that do not count as in use, so the stack must not be swept
+	retained      []Value // see Retain
+	retainedBytes int64
+	sweepDisabled bool // values are in transit in registers that do not count as live
 
-	root    *Call // of the main thread
-	top     *Call // the running call; scripts' functions set it before they may fail or allocate
-	highest int   // height up to which calls need not call rise
-	reached int   // further parts of the main stack that this run has used
-	levels  int   // nested calls that went through library functions
-	era     uint8 // together with walk, the number of the last count of memory
-	walk    uint16
+	root         *Call // of the main thread
+	top          *Call // the running call; scripts' functions set it before they may fail or allocate
+	paidHeight   int   // height up to which calls need not call growGoStack
+	segmentsUsed int   // additional segments of the main stack that this run has used
+	levels       int   // nested calls that went through library functions
+	epoch        uint8 // together with mark, the number of the last memory count
+	mark         uint16
 
 	main     *thread
 	thread   *thread             // the running one
@@ -37,17 +36,17 @@ type State struct {
 	patterns map[string]*pattern // compiled ones; see State.pattern
 	seed     uint32              // of math.random
 
-	raised error // the value of the present panic, if it is the engine's
-	ending bool  // coroutines are being stopped
+	raised          error // the value of the current panic, if it is the engine's
+	stoppingThreads bool
 }
 
 // NewState returns a state without any function.
 func NewState() *State {
 	s := &State{}
-	s.root = newThreadRoot(s, stretchFirst)
+	s.root = newThreadRoot(s, firstSegmentSize)
 	s.top = s.root
 	s.main = &thread{}
-	s.idle()
+	s.disableLimits()
 	s.serial = 0
 	s.globals = s.NewTable(0, 0)
 	for k := range s.kindNames {
@@ -60,7 +59,7 @@ func NewState() *State {
 func (s *State) Globals() *Table { return s.globals }
 
 // SetTextMetatable sets the metatable that all strings share, through which s:len() finds string.len.
-func (s *State) SetTextMetatable(t *Table) { s.texts = t }
+func (s *State) SetTextMetatable(t *Table) { s.stringMeta = t }
 
 // SetGlobals replaces the table of global variables. Existing functions see the new one too.
 func (s *State) SetGlobals(t *Table) { s.globals = t }
@@ -82,8 +81,8 @@ func (s *State) FreezeAll(t *Table) {
 		}
 	}
 	freeze(t)
-	freeze(s.texts)
-	s.idle()
+	freeze(s.stringMeta)
+	s.disableLimits()
 }
 
 // NewString makes a string for a script, and charges for it.
@@ -103,8 +102,7 @@ func (s *State) NewCopy(b []byte) Value {
 	return newString(string(b))
 }
 
-// NewTable makes a table with room for a number of elements and of other keys, and charges for it. The room affects the order of pairs. So
-// libraries ask for as much as those of Redis do, which is mostly none.
+// NewTable creates a table with capacity for a number of elements and of other keys, and charges for it. The capacity affects the order of pairs, so libraries request the same as those of Redis do, which is usually none.
 func (s *State) NewTable(elements, keys int) *Table {
 	s.Charge(stepsNewTable)
 	s.Grow(bytesTable)

@@ -5,46 +5,45 @@ import (
 	"strings"
 )
 
-// There are two sets of rules for counting. The basic rules are those of Charge and Grow. They miss work and memory that a script can
-// multiply at will, and exist so that a recorded run ends at the same place when it is repeated. The strict rules add Work and Take.
+// There are two sets of accounting rules. The basic rules are those of Charge and Grow. They miss some work and memory that a script can multiply at will, and exist so that a logged run stops at the same point when it is replayed. The strict rules add ChargeStrict and GrowStrict.
 
 // Steps that the strict rules add.
 const (
-	workOfHop      = 3       // a table on the way of __index or __newindex
-	workOfFarHop   = 8       // in addition, for each one behind the first few
-	workOfVisit    = 50      // an element for which a library calls a function
-	workOfText     = 30      // a number that is used as a string
-	workOfProbe    = 2       // a look-up among the nodes of a table
-	workOfInvoke   = 8       // a call from a library or of a metamethod
-	workOfLibrary  = 11      // a call of a library function
-	workOfStretch  = 30      // a call that goes on in the next part of the stack
-	workOfPart     = 200_000 // the first call of a run in a further part of the stack, for the thousands of calls that fill it
-	workOfError    = 360     // raising an error
-	workOfUnwind   = 10      // each nested Go call that an error ends
-	workOfThread   = 3200    // starting a coroutine
-	workOfSwitch   = 40      // going into a coroutine and back
-	workOfEscape   = 6       // a % in a format or in a replacement
-	workOfReplace  = 10      // a position that gsub tries
-	workOfPosition = 2       // one that find, match or gmatch tries
-	workOfInteger  = 8       // writing an integer
-	workOfDigit    = 3       // a byte of a text that is read as a number
-	workOfFloat    = 40      // writing or reading another number of up to 18 digits
+	workOfHop           = 3       // a table in a chain of __index or __newindex
+	workOfFarHop        = 8       // extra for each one after the first few
+	workOfVisit         = 50      // an element for which a library calls a function
+	workOfText          = 30      // a number that is used as a string
+	workOfProbe         = 2       // a lookup among the nodes of a table
+	workOfInvoke        = 8       // a call from a library or of a metamethod
+	workOfLibrary       = 11      // a call of a library function
+	workOfSegmentSwitch = 30      // a call that continues in the next stack segment
+	workOfNewSegment    = 200_000 // a run's first call in an additional stack segment, for the thousands of calls that fill it
+	workOfError         = 360     // raising an error
+	workOfUnwind        = 10      // each nested Go call that an error unwinds
+	workOfThread        = 3200    // starting a coroutine
+	workOfSwitch        = 40      // switching to a coroutine and back
+	workOfEscape        = 6       // a % in a format or in a replacement
+	workOfReplace       = 10      // a position that gsub tries
+	workOfPosition      = 2       // one that find, match or gmatch tries
+	workOfInteger       = 8       // writing an integer
+	workOfDigit         = 3       // a byte of a text that is read as a number
+	workOfFloat         = 40      // writing or reading another number of up to 18 digits
 
-	gapsPerStep   = 2  // empty places that a walk over a table passes
-	valuesPerStep = 2  // values that are copied
-	stackPerStep  = 2  // bytes by which the stack of a coroutine grows
-	valuesFree    = 16 // results that take no memory worth counting
-	workOfResult  = 9  // each one of more results
-	hopsNear      = 3
+	gapsPerStep       = 2  // empty slots that an iteration over a table skips
+	valuesPerStep     = 2  // values that are copied
+	stackBytesPerStep = 2  // bytes by which the stack of a coroutine grows
+	freeResults       = 16 // results whose memory is not worth counting
+	workOfResult      = 9  // each result, if there are more
+	hopsNear          = 3
 
-	// A long string takes new pages from the system, and does not fit into the processor's cache.
-	bytesPooled  = 32 << 10 // Go makes shorter ones much more quickly
-	bytesCached  = 256 << 10
-	freshPerStep = 5 // bytes beyond those
-	scannedTimes = 4 // the parts of a table count so many times, since the collector reads them
+	// A long string needs new pages from the system, and does not fit into the CPU cache.
+	bytesPooled       = 32 << 10 // Go allocates shorter ones much faster
+	bytesCached       = 256 << 10
+	allocBytesPerStep = 5 // for bytes beyond bytesCached
+	tableAllocFactor  = 4 // table memory costs this many times more, because the collector scans it
 )
 
-// The weight of code is the number of its nodes on the longest way through it, without the bodies of its loops.
+// The weight of code is the number of nodes on the longest path through it, without the bodies of its loops.
 const (
 	weightPerStep  = 2
 	weightOfLookup = 5  // in addition to its node
@@ -53,7 +52,7 @@ const (
 	nilsPerWeight  = 4  // registers that are cleared
 )
 
-// price is what a call or a round of a loop costs, by the basic and by the strict rules.
+// price is the cost of a call or a loop iteration, under the basic and the strict rules.
 type price struct{ basic, strict int64 }
 
 func (s *State) stepsOf(p price) int64 {
@@ -63,60 +62,60 @@ func (s *State) stepsOf(p price) int64 {
 	return p.basic
 }
 
-// Strict reports whether the run counts by the strict rules.
+// Strict reports whether the run uses the strict rules.
 func (s *State) Strict() bool { return s.limits.Strict }
 
-// Work is Charge by the strict rules, and does nothing otherwise.
-func (s *State) Work(steps int) {
+// ChargeStrict is Charge under the strict rules, and does nothing otherwise.
+func (s *State) ChargeStrict(steps int) {
 	if s.limits.Strict {
 		s.Charge(steps)
 	}
 }
 
-// Take is Grow by the strict rules, and does nothing otherwise.
-func (s *State) Take(bytes int) {
+// GrowStrict is Grow under the strict rules, and does nothing otherwise.
+func (s *State) GrowStrict(bytes int) {
 	if s.limits.Strict {
 		s.Grow(bytes)
 	}
 }
 
-// fresh charges for the memory of a string or buffer that is about to be made.
-func (s *State) fresh(bytes int) {
+// chargeAlloc charges the steps for allocating a large string or buffer.
+func (s *State) chargeAlloc(bytes int) {
 	if bytes > bytesPooled {
-		s.Work((min(bytes, bytesCached)-bytesPooled)/bytesPerStep + max(bytes-bytesCached, 0)/freshPerStep)
+		s.ChargeStrict((min(bytes, bytesCached)-bytesPooled)/bytesPerStep + max(bytes-bytesCached, 0)/allocBytesPerStep)
 	}
 }
 
-// copies is fresh for a string that is only copied from others. That is so quick that the collector takes as long, also for a short one.
-func (s *State) copies(bytes int) {
-	s.Work(min(bytes, bytesPooled) / bytesPerStep * 3 / 2)
-	s.fresh(bytes)
+// chargeCopy is chargeAlloc for a string that is only copied from others. Copying is so fast that the collector takes just as long, even for a short string.
+func (s *State) chargeCopy(bytes int) {
+	s.ChargeStrict(min(bytes, bytesPooled) / bytesPerStep * 3 / 2)
+	s.chargeAlloc(bytes)
 }
 
-// hop charges for a table on the way of __index or __newindex, after so many others.
-func (s *State) hop(before int) {
-	if s.Work(workOfHop); before >= hopsNear {
-		s.Work(workOfFarHop)
+// chargeHop charges for one table in a chain of __index or __newindex. before is the number of tables that precede it.
+func (s *State) chargeHop(before int) {
+	if s.ChargeStrict(workOfHop); before >= hopsNear {
+		s.ChargeStrict(workOfFarHop)
 	}
 }
 
-// Keep counts a value, and a number of bytes, as in use until the run ends. It is for what the program stores outside of the state.
-func (s *State) Keep(v Value, bytes int) {
+// Retain counts a value, and a number of bytes, as in use until the run ends. It is for what the program stores outside of the state.
+func (s *State) Retain(v Value, bytes int) {
 	if s.limits.Strict {
 		s.Grow(bytes)
-		s.kept, s.keptBytes = append(s.kept, v), s.keptBytes+int64(bytes)
+		s.retained, s.retainedBytes = append(s.retained, v), s.retainedBytes+int64(bytes)
 	}
 }
 
-// Exhaust ends the script for want of memory. It does not return.
-func (s *State) Exhaust() { s.stop(Bytes) }
+// AbortOutOfMemory aborts the script as if it had exceeded its memory limit. It does not return.
+func (s *State) AbortOutOfMemory() { s.abort(Bytes) }
 
-// giveOut returns the values in c.out, and charges for that buffer.
-func (c *Call) giveOut() {
-	c.give(c.out)
-	if n := len(c.out); n > valuesFree {
-		c.Work(n * workOfResult)
-		c.Take(n * bytesSlot)
+// returnOut sets the results to the values in c.out, and charges for that buffer.
+func (c *Call) returnOut() {
+	c.setResults(c.out)
+	if n := len(c.out); n > freeResults {
+		c.ChargeStrict(n * workOfResult)
+		c.GrowStrict(n * bytesSlot)
 	}
 }
 
@@ -127,20 +126,20 @@ func (s *State) ToNumber(v Value) (f float64, ok bool) {
 	}
 	text := v.str().text
 	if len(text) < len("1e309") { // too short to be slow
-		s.Work(workOfInteger)
+		s.ChargeStrict(workOfInteger)
 		return ParseNumber(text)
 	}
-	ahead := workOfDigit * len(text)
-	s.Work(ahead)
+	prepaid := workOfDigit * len(text)
+	s.ChargeStrict(prepaid)
 	f, ok = ParseNumber(text)
-	s.Work(ScanSteps(text, f) - ahead)
+	s.ChargeStrict(ScanSteps(text, f) - prepaid)
 	return f, ok
 }
 
 // ToText is the function ToText with a charge for writing a number.
 func (s *State) ToText(v Value) (text string, ok bool) {
 	if v.isNumber() {
-		s.Work(workOfText + FormatSteps(v.float()))
+		s.ChargeStrict(workOfText + FormatSteps(v.float()))
 	}
 	return ToText(v)
 }
@@ -153,7 +152,7 @@ func FormatSteps(f float64) int {
 	return workOfFloat
 }
 
-// ScanSteps returns the cost of reading the number f from a text. Long numbers, and those near the ends of the range, need long arithmetic.
+// ScanSteps returns the cost of parsing the number f from a text. Long numbers, and those near the ends of the range, need arbitrary-precision arithmetic.
 func ScanSteps(text string, f float64) int {
 	const (
 		shortMax  = 15  // bytes
@@ -171,8 +170,7 @@ func ScanSteps(text string, f float64) int {
 	return steps
 }
 
-// exactSteps returns the cost of converting between a number and so many decimal digits by long arithmetic, which takes the square of the
-// exponent.
+// exactSteps returns the cost of converting between f and the given number of decimal digits with arbitrary-precision arithmetic, which is quadratic in the exponent.
 func exactSteps(f float64, digits int) int {
 	_, e := math.Frexp(f)
 	e = max(e, -e)

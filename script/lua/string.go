@@ -1,6 +1,6 @@
 package lua
 
-// str is the object behind a string.
+// str is the object for a string.
 type str struct {
 	header
 	hash uint32 // 0 until it is computed
@@ -11,8 +11,8 @@ type str struct {
 // Strings for scripts come from State.NewString.
 func String(s string) Value {
 	v := newString(s)
-	v.p.era = shared
-	v.str().sum() // computed now, since others may read the string at the same time later
+	v.p.epoch = sharedEpoch
+	v.str().sum() // computed now, because other goroutines may read the string concurrently later
 	return v
 }
 

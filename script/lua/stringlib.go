@@ -33,7 +33,7 @@ func (s *State) AddString() {
 // int32 returns an argument that the function stores in 32 bits.
 func (c *Call) int32(i int) int { return int(int32(c.Int(i))) }
 
-func (c *Call) optInt32(i, otherwise int) int { return int(int32(c.OptInt(i, otherwise))) }
+func (c *Call) optInt32(i, fallback int) int { return int(int32(c.OptInt(i, fallback))) }
 
 // position converts a position that may count from the end into one that counts from the start.
 func position(i, length int) int {
@@ -53,18 +53,18 @@ func stringSub(c *Call) {
 		c.Return(c.NewString(""))
 		return
 	}
-	c.Return(c.NewPart(s[from-1 : to]))
+	c.Return(c.NewSubstring(s[from-1 : to]))
 }
 
 func stringReverse(c *Call) {
 	s := c.Text(1)
 	b := c.NewBuffer()
-	b.Room(len(s))
+	b.Reserve(len(s))
 	for i := len(s) - 1; i >= 0; i-- {
 		b.Bytes = append(b.Bytes, s[i])
 	}
-	c.Charge(len(s) / bytesAStep)
-	c.fresh(len(s))
+	c.Charge(len(s) / scanBytesPerStep)
+	c.chargeAlloc(len(s))
 	c.Return(b.Value())
 }
 
@@ -76,7 +76,7 @@ func stringUpper(c *Call) { c.mapLetters('a', 'z') }
 func (c *Call) mapLetters(from, to byte) {
 	s := c.Text(1)
 	b := c.NewBuffer()
-	b.Room(len(s))
+	b.Reserve(len(s))
 	for i := range len(s) {
 		letter := s[i]
 		if letter >= from && letter <= to {
@@ -84,8 +84,8 @@ func (c *Call) mapLetters(from, to byte) {
 		}
 		b.Bytes = append(b.Bytes, letter)
 	}
-	c.Charge(len(s) / bytesAStep)
-	c.fresh(len(s))
+	c.Charge(len(s) / scanBytesPerStep)
+	c.chargeAlloc(len(s))
 	c.Return(b.Value())
 }
 
@@ -95,7 +95,7 @@ func stringRep(c *Call) {
 		n = math.MaxInt / 2 / len(s) // more than any limit allows
 	}
 	b := c.NewBuffer()
-	b.Room(n * len(s))
+	b.Reserve(n * len(s))
 	b.Bytes = b.Bytes[:n*len(s)]
 	for done := copy(b.Bytes, s); done > 0 && done < len(b.Bytes); {
 		done += copy(b.Bytes[done:], b.Bytes[:done])
@@ -115,9 +115,9 @@ func stringByte(c *Call) {
 		c.Return(Int(int(s[from-1])))
 		return
 	}
-	if n := to - from; n > valuesFree {
-		c.Work(n)
-		c.Take(n * bytesSlot)
+	if n := to - from; n > freeResults {
+		c.ChargeStrict(n)
+		c.GrowStrict(n * bytesSlot)
 	}
 	for i := from; i <= to; i++ {
 		c.Charge(1)
@@ -127,7 +127,7 @@ func stringByte(c *Call) {
 
 func stringChar(c *Call) {
 	b := c.NewBuffer()
-	b.Room(c.Len())
+	b.Reserve(c.Len())
 	for i := 1; i <= c.Len(); i++ {
 		n := c.int32(i)
 		if n != int(byte(n)) {

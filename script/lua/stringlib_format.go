@@ -24,7 +24,7 @@ func stringFormat(c *Call) {
 		}
 		b.Add(format[:i])
 		if format = format[i+1:]; strings.HasPrefix(format, "%") {
-			c.Work(workOfEscape)
+			c.ChargeStrict(workOfEscape)
 			b.AddByte('%')
 			format = format[1:]
 			continue
@@ -33,7 +33,7 @@ func stringFormat(c *Call) {
 			c.ArgError(arg, "no value")
 		}
 		c.Charge(formatSteps)
-		l, verb, rest := c.layout(format)
+		l, verb, rest := c.parseFormatSpec(format)
 		c.convert(&b, l, verb, arg)
 		format = rest
 	}
@@ -43,8 +43,8 @@ func stringFormat(c *Call) {
 // formatSteps is the cost of one conversion.
 const formatSteps = 20
 
-// layout reads a conversion from behind its %.
-func (c *Call) layout(format string) (l layout, verb string, rest string) {
+// parseFormatSpec reads a conversion, starting after its %.
+func (c *Call) parseFormatSpec(format string) (l formatSpec, verb string, rest string) {
 	at := 0
 	for ; at < len(format) && strings.IndexByte("-+ #0", format[at]) >= 0; at++ {
 		switch format[at] {
@@ -84,11 +84,11 @@ func (c *Call) layout(format string) (l layout, verb string, rest string) {
 	return l, format[at : at+1], format[at+1:]
 }
 
-func (c *Call) convert(b *Buffer, l layout, verb string, arg int) {
+func (c *Call) convert(b *Buffer, l formatSpec, verb string, arg int) {
 	switch verb {
 	case "c", "d", "i", "o", "u", "x", "X", "e", "E", "f", "g", "G":
 		f := c.Number(arg)
-		b.Room(l.room(f))
+		b.Reserve(l.lenMax(f))
 		switch verb {
 		case "c":
 			code := ToInt(f)
@@ -111,7 +111,7 @@ func (c *Call) convert(b *Buffer, l layout, verb string, arg int) {
 		case "o", "u", "x", "X":
 			b.Bytes = l.integer(b.Bytes, ToUnsigned(f), false, verb[0])
 		default:
-			c.Work(l.steps(f, verb[0]))
+			c.ChargeStrict(l.steps(f, verb[0]))
 			b.Bytes = l.float(b.Bytes, f, verb[0])
 		}
 	case "q":
@@ -122,18 +122,18 @@ func (c *Call) convert(b *Buffer, l layout, verb string, arg int) {
 			b.Add(s)
 			return
 		}
-		c.Work(len(s) / bytesPerStep)
+		c.ChargeStrict(len(s) / bytesPerStep)
 		s, _, _ = strings.Cut(s, "\x00")
-		b.Room(len(s) + l.width)
+		b.Reserve(len(s) + l.width)
 		b.Bytes = l.text(b.Bytes, s)
 	default:
 		c.Errorf("invalid option '%%%s' to 'format'", verb)
 	}
 }
 
-// steps returns the cost of writing a number with a fraction in this layout.
-func (l layout) steps(f float64, verb byte) int {
-	const quickMax = 17 // the highest precision that needs no long arithmetic
+// steps returns the cost of formatting a float with this spec.
+func (l formatSpec) steps(f float64, verb byte) int {
+	const quickMax = 17 // the highest precision that needs no arbitrary-precision arithmetic
 	if verb == 'f' || l.precision > quickMax || l.alternative {
 		digits := max(l.precision, 0)
 		return exactSteps(f, digits) + digits // which are copied several times
@@ -141,19 +141,19 @@ func (l layout) steps(f float64, verb byte) int {
 	return workOfFloat
 }
 
-// room returns the largest number of bytes that a number can take in this layout.
-func (l layout) room(f float64) int {
-	room := max(l.width, l.precision, 0) + 32 // a sign, a point, an exponent, and 20 digits without a precision
+// lenMax returns the largest number of bytes that f can take with this spec.
+func (l formatSpec) lenMax(f float64) int {
+	size := max(l.width, l.precision, 0) + 32 // a sign, a point, an exponent, and 20 digits without a precision
 	if math.Abs(f) >= 1e15 {
-		room += 309 // digits of %f
+		size += 309 // digits of %f
 	}
-	return room
+	return size
 }
 
 // quote adds a text between quotes.
 func (c *Call) quote(b *Buffer, s string) {
-	c.Charge(len(s) / bytesAStep)
-	c.Work(len(s))
+	c.Charge(len(s) / scanBytesPerStep)
+	c.ChargeStrict(len(s))
 	b.AddByte('"')
 	for i := range len(s) {
 		switch s[i] {

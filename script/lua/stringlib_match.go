@@ -10,14 +10,14 @@ func stringFind(c *Call) { c.find(true) }
 func stringMatch(c *Call) { c.find(false) }
 
 // find looks for the first match. string.find returns its position and its captures, string.match only the captures.
-func (c *Call) find(places bool) {
+func (c *Call) find(withPositions bool) {
 	text, pattern := c.Text(1), c.Text(2)
 	from := min(max(position(c.OptInt(3, 1), len(text))-1, 0), len(text))
-	if places {
-		c.Work(len(pattern) / bytesAStep)
+	if withPositions {
+		c.ChargeStrict(len(pattern) / scanBytesPerStep)
 		start, _, _ := strings.Cut(pattern, "\x00") // Lua looks for special bytes up to the first zero byte
 		if c.Arg(4).Truth() || !strings.ContainsAny(start, special) {
-			c.Charge((len(text) - from + len(pattern)) / bytesAStep)
+			c.Charge((len(text) - from + len(pattern)) / scanBytesPerStep)
 			if i := c.search(text[from:], pattern); i >= 0 {
 				c.Return(Int(from+i+1), Int(from+i+len(pattern)))
 				return
@@ -29,13 +29,13 @@ func (c *Call) find(places bool) {
 	pattern, anchored := strings.CutPrefix(pattern, "^")
 	m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
 	for at := from; at <= len(text); at++ {
-		c.Work(workOfPosition)
+		c.ChargeStrict(workOfPosition)
 		if end := m.matchAt(at); end >= 0 {
-			if places {
+			if withPositions {
 				c.Push(Int(at + 1))
 				c.Push(Int(end))
 			}
-			m.pushCaptures(at, end, !places)
+			m.pushCaptures(at, end, !withPositions)
 			return
 		}
 		if anchored {
@@ -45,7 +45,7 @@ func (c *Call) find(places bool) {
 	c.Return(Nil)
 }
 
-// search is strings.Index. That function may compare most of a long part at many places, so search does the comparing, and charges for it.
+// search is strings.Index. That function may compare most of a long substring at many positions, so search does the comparisons itself, and charges for them.
 func (c *Call) search(text, part string) int {
 	const head = 32
 	if !c.limits.Strict || len(part) <= head {
@@ -61,7 +61,7 @@ func (c *Call) search(text, part string) int {
 			if n == len(part) {
 				return at
 			}
-			c.Charge(workOfProbe + 2*n/comparedPerStep)
+			c.Charge(workOfProbe + 2*n/compareBytesPerStep)
 		}
 	}
 	return -1
@@ -74,7 +74,7 @@ func stringGmatch(c *Call) {
 	c.Return(c.NewFunction(func(c *Call) {
 		m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
 		for at := next; at <= len(text); at++ {
-			c.Work(workOfPosition)
+			c.ChargeStrict(workOfPosition)
 			if end := m.matchAt(at); end >= 0 {
 				next = max(end, at+1)
 				m.pushCaptures(at, end, true)
@@ -94,15 +94,15 @@ func stringGsub(c *Call) {
 	default:
 		c.ArgError(3, "string/function/table expected")
 	}
-	most := c.optInt32(4, len(text)+1)
+	limit := c.optInt32(4, len(text)+1)
 	pattern, anchored := strings.CutPrefix(pattern, "^")
 	m := matcher{Call: c, pattern: c.pattern(pattern), text: text}
 	b := c.NewBuffer()
-	b.beside = c.patternBytes(pattern)
-	c.Hold(b.beside)
+	b.extraBytes = c.patternBytes(pattern)
+	c.Pin(b.extraBytes)
 	count, at := 0, 0
-	for count < most {
-		c.Work(workOfReplace)
+	for count < limit {
+		c.ChargeStrict(workOfReplace)
 		end := m.matchAt(at)
 		if end >= 0 {
 			count++
@@ -131,7 +131,7 @@ func (m *matcher) replace(b *Buffer, with Value, start, end int) {
 	case KindTable:
 		v = m.Index(with, m.capture(0, start, end))
 	case KindFunction:
-		m.pushCaptures(start, end, true) // as results, where the count of memory finds them
+		m.pushCaptures(start, end, true) // as results, where the memory count finds them
 		v = m.invoke1(with, m.values()...)
 		m.Return()
 	default:
@@ -158,9 +158,9 @@ func (m *matcher) fill(b *Buffer, text string, start, end int) {
 			b.Add(text)
 			return
 		}
-		m.Work(workOfEscape)
+		m.ChargeStrict(workOfEscape)
 		b.Add(text[:i])
-		if i+1 == len(text) { // Lua appends the zero byte behind the text
+		if i+1 == len(text) { // Lua appends the terminating zero byte
 			b.AddByte(0)
 			return
 		}

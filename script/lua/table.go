@@ -5,24 +5,22 @@ import (
 	"math/bits"
 )
 
-// A Table has an array for the keys 1 to n and nodes for the rest. Scripts can see how it is built: pairs walks the array and then the nodes,
-// and the length is whichever border a binary search meets. So both grow when and how they grow in Lua 5.1:
+// A Table has an array for the keys 1 to n and hash nodes for the rest. Scripts can observe its layout: pairs visits the array and then the nodes, and the length is whichever border a binary search finds. So both parts grow exactly as in Lua 5.1:
 //
-//   - Every key has a home among the nodes, by its hash. Keys of one home are chained.
-//   - A new key whose home is taken gets the last free node. If the key there is away from its own home, that key moves and the new one takes the home.
-//   - When no node is free, all keys are counted anew. The array becomes the largest power of two of which more than half is in use, and
-//     the nodes become the smallest power of two that holds the rest.
-//   - Removing a key sets its value to nil and leaves the node, so a script may remove while it walks.
+//   - Every key has a main position among the nodes, determined by its hash. Keys with the same main position are chained.
+//   - A new key whose main position is taken gets the last free node. But if the colliding key is not in its own main position, that key moves instead.
+//   - When no node is free, all keys are recounted. The array becomes the largest power of two of which more than half is in use, and the nodes become the smallest power of two that holds the rest.
+//   - Removing a key sets its value to nil and leaves the node, so a script may remove keys while it iterates.
 type Table struct {
 	header
-	readOnly bool
-	lacks    uint8  // metamethods that this table, used as a metatable, is known not to have
-	serial   uint32 // decides the place of the table as a key; an address would differ between machines
-	free     int32  // all nodes from here on are in use
-	owner    *State // the state that is charged when the table grows; nil for none
-	meta     *Table
-	array    []Value
-	nodes    []node // none, or a power of two
+	readOnly     bool
+	absentEvents uint8  // metamethods that this table, used as a metatable, is known not to have
+	serial       uint32 // the table's hash as a key; an address would differ between machines
+	free         int32  // all nodes from here on are in use
+	owner        *State // the state that is charged when the table grows; nil for none
+	meta         *Table
+	array        []Value
+	nodes        []node // none, or a power of two
 }
 
 type node struct {
@@ -33,8 +31,8 @@ type node struct {
 const (
 	arrayBitsMax = 26 // an array has at most 2^26 slots, as in Lua
 
-	chainFree     = 8 // nodes of a chain that a look-up may visit without a charge
-	hashedPerStep = 4 // bytes of a string that are hashed in one step
+	freeChainLen     = 8 // nodes of a chain that a look-up may visit without a charge
+	hashBytesPerStep = 4 // bytes of a string that are hashed in one step
 )
 
 func (t *Table) value() Value { return Value{p: &t.header} }
@@ -98,7 +96,7 @@ func (t *Table) GetText(key string) Value {
 		if n.next == 0 {
 			return Nil
 		}
-		t.work(1)
+		t.chargeStrict(1)
 	}
 }
 
@@ -122,64 +120,64 @@ func (t *Table) getString(key *str) Value {
 	return Nil
 }
 
-// lookup returns the place of a string key, or nil.
+// lookup returns the slot of a string key, or nil.
 func (t *Table) lookup(key *str) *Value {
 	if len(t.nodes) == 0 {
 		return nil
 	}
 	if key.hash == 0 {
-		t.charge(len(key.text) / hashedPerStep)
+		t.charge(len(key.text) / hashBytesPerStep)
 	}
-	if len(key.text) > comparedFree {
-		t.compares(key)
+	if len(key.text) > freeCompareBytes {
+		t.chargeKeyCompares(key)
 	}
 	i := key.sum() & uint32(len(t.nodes)-1)
-	for passed := 0; ; passed++ {
+	for visited := 0; ; visited++ {
 		n := &t.nodes[i]
 		if n.key.p == &key.header || n.key.isString() && n.key.str().equal(key) {
-			t.passed(passed)
+			t.chargeChain(visited)
 			return &n.value
 		}
 		if n.next == 0 {
-			t.passed(passed)
+			t.chargeChain(visited)
 			return nil
 		}
 		i += uint32(n.next)
 	}
 }
 
-// charge charges the state whose script has the table.
+// charge charges the state that owns the table.
 func (t *Table) charge(steps int) {
 	if t.owner != nil {
 		t.owner.Charge(steps)
 	}
 }
 
-// work is charge by the strict rules.
-func (t *Table) work(steps int) {
+// chargeStrict is charge under the strict rules.
+func (t *Table) chargeStrict(steps int) {
 	if t.owner != nil {
-		t.owner.Work(steps)
+		t.owner.ChargeStrict(steps)
 	}
 }
 
-// compares charges for the keys that a look-up of a long string has to read: other strings with its length and hash.
-func (t *Table) compares(key *str) {
-	for n := t.home(key.value()); n.key.p != &key.header; n = n.after(t) {
+// chargeKeyCompares charges for the keys that a lookup of a long string has to read: other strings with the same length and hash.
+func (t *Table) chargeKeyCompares(key *str) {
+	for n := t.mainPosition(key.value()); n.key.p != &key.header; n = n.after(t) {
 		steps := 1
 		if n.key.isString() {
 			if o := n.key.str(); len(o.text) == len(key.text) && (o.hash == key.hash || o.hash == 0 || key.hash == 0) {
-				steps += len(key.text)/comparedPerStep + max(len(key.text)-bytesCached, 0)/comparedFarPerStep
+				steps += len(key.text)/compareBytesPerStep + max(len(key.text)-bytesCached, 0)/uncachedCompareBytesPerStep
 			}
 		}
-		if t.work(steps); n.next == 0 {
+		if t.chargeStrict(steps); n.next == 0 {
 			return
 		}
 	}
 }
 
-// passed charges for visiting a long chain. A script could choose keys that all belong to the same home.
-func (t *Table) passed(nodes int) {
-	if nodes > chainFree {
+// chargeChain charges for visiting a long chain. A script could choose keys that all have the same main position.
+func (t *Table) chargeChain(nodes int) {
+	if nodes > freeChainLen {
 		t.charge(nodes)
 	}
 }
@@ -202,13 +200,12 @@ func (t *Table) SetText(key string, value Value) { *t.slot(String(key)) = value 
 // Append adds a value as the element after the last one.
 func (t *Table) Append(value Value) { t.SetInt(t.Len()+1, value) }
 
-// Place returns where the value of a key is, and adds the key if it is new. The place is valid until the table gets another key. The key
-// must not be the name of a metamethod.
-func (t *Table) Place(key Value) *Value { return t.slot(key) }
+// Slot returns a pointer to the value of a key, and adds the key if it is new. The pointer is valid until the table gets another key. The key must not be the name of a metamethod.
+func (t *Table) Slot(key Value) *Value { return t.slot(key) }
 
-// slot returns the place of a key's value, and adds the key if it is new. The place is valid until the next new key.
+// slot returns a pointer to the value of a key, and adds the key if it is new. The pointer is valid until the next new key.
 func (t *Table) slot(key Value) *Value {
-	t.lacks = 0
+	t.absentEvents = 0
 	if key.isNumber() {
 		f := key.float()
 		if i := int(f); float64(i) == f && uint(i-1) < uint(len(t.array)) {
@@ -227,20 +224,20 @@ func (t *Table) find(key Value) *node {
 		return nil
 	}
 	if key.isString() && key.str().hash == 0 {
-		t.charge(len(key.str().text) / hashedPerStep)
+		t.charge(len(key.str().text) / hashBytesPerStep)
 	}
-	if key.isString() && len(key.str().text) > comparedFree {
-		t.compares(key.str())
+	if key.isString() && len(key.str().text) > freeCompareBytes {
+		t.chargeKeyCompares(key.str())
 	}
-	n := t.home(key)
-	for passed := 0; ; passed++ {
-		t.work(2 * workOfProbe)
+	n := t.mainPosition(key)
+	for visited := 0; ; visited++ {
+		t.chargeStrict(2 * workOfProbe)
 		if RawEqual(n.key, key) {
-			t.passed(passed)
+			t.chargeChain(visited)
 			return n
 		}
 		if n.next == 0 {
-			t.passed(passed)
+			t.chargeChain(visited)
 			return nil
 		}
 		n = n.after(t)
@@ -249,9 +246,9 @@ func (t *Table) find(key Value) *node {
 
 func (n *node) after(t *Table) *node { return &t.nodes[t.indexOf(n)+int(n.next)] }
 
-// home returns the node where a key belongs. Strings and booleans use the low bits of their hashes. The other kinds use the remainder of a
+// mainPosition returns the node where a key belongs. Strings and booleans use the low bits of their hashes. The other kinds use the remainder of a
 // division by an odd number, since the low bits of their hashes are often equal.
-func (t *Table) home(key Value) *node {
+func (t *Table) mainPosition(key Value) *node {
 	size := uint32(len(t.nodes))
 	var h uint32
 	switch key.Kind() {
@@ -285,39 +282,39 @@ func (t *Table) insert(key Value) *Value {
 	if len(t.nodes) == 0 {
 		return t.grow(key)
 	}
-	home := t.home(key)
-	if home.value.IsNil() { // never used, or left by a removed key: then the chain through the node stays
-		home.key = key
-		return &home.value
+	mainNode := t.mainPosition(key)
+	if mainNode.value.IsNil() { // never used, or left by a removed key: then the chain through the node stays
+		mainNode.key = key
+		return &mainNode.value
 	}
 	free := t.freeNode()
 	if free == nil {
 		return t.grow(key)
 	}
-	if home.key.isString() && home.key.str().hash == 0 { // such a hash is computed each time
-		t.work(len(home.key.str().text) / hashedPerStep)
+	if mainNode.key.isString() && mainNode.key.str().hash == 0 { // such a hash is computed each time
+		t.chargeStrict(len(mainNode.key.str().text) / hashBytesPerStep)
 	}
-	if owner := t.home(home.key); owner != home {
-		// The key in this node has another home. It moves to the free node, and its chain is linked to that.
+	if owner := t.mainPosition(mainNode.key); owner != mainNode {
+		// The key in this node has another main position. It moves to the free node, and its chain is relinked.
 		before := owner
-		for before.after(t) != home {
+		for before.after(t) != mainNode {
 			before = before.after(t)
 			t.charge(1)
 		}
 		before.next = int32(t.indexOf(free) - t.indexOf(before))
-		*free = *home
-		if home.next != 0 {
-			free.next += int32(t.indexOf(home) - t.indexOf(free))
+		*free = *mainNode
+		if mainNode.next != 0 {
+			free.next += int32(t.indexOf(mainNode) - t.indexOf(free))
 		}
-		*home = node{key: key}
-		return &home.value
+		*mainNode = node{key: key}
+		return &mainNode.value
 	}
-	at := int32(t.indexOf(free) - t.indexOf(home))
+	at := int32(t.indexOf(free) - t.indexOf(mainNode))
 	*free = node{key: key}
-	if home.next != 0 {
-		free.next = home.next - at
+	if mainNode.next != 0 {
+		free.next = mainNode.next - at
 	}
-	home.next = at
+	mainNode.next = at
 	return &free.value
 }
 
@@ -332,7 +329,7 @@ func (t *Table) freeNode() *node {
 	return nil
 }
 
-// grow counts all keys and the new one, resizes the array and the nodes to fit them, and returns the place of the new key.
+// grow counts all keys and the new one, resizes the array and the nodes to fit them, and returns the slot of the new key.
 func (t *Table) grow(key Value) *Value {
 	var counts [arrayBitsMax + 1]int // counts[i]: integer keys above 2^(i-1), up to 2^i
 	all, integers := 1, 0
@@ -364,7 +361,7 @@ func (t *Table) grow(key Value) *Value {
 		}
 	}
 	if size <= len(t.array) { // otherwise the new elements have paid for the count
-		t.work(len(t.array) / valuesPerStep)
+		t.chargeStrict(len(t.array) / valuesPerStep)
 	}
 	t.resize(size, all-inArray)
 	return t.slot(key)
@@ -382,7 +379,7 @@ func arrayIndex(key Value) int {
 	return int(f)
 }
 
-// resize changes the number of slots in the array, makes enough nodes for a number of keys, and moves every key to its place.
+// resize changes the number of slots in the array, allocates enough nodes for a number of keys, and reinserts the keys.
 func (t *Table) resize(slots, keys int) {
 	nodes := 0
 	if keys > 0 {
@@ -390,7 +387,7 @@ func (t *Table) resize(slots, keys int) {
 	}
 	if t.owner != nil {
 		t.owner.Grow(max(slots-len(t.array), 0)*bytesSlot + nodes*bytesNode)
-		t.owner.fresh(scannedTimes * (max(slots-len(t.array), 0)*bytesSlot + nodes*bytesNode))
+		t.owner.chargeAlloc(tableAllocFactor * (max(slots-len(t.array), 0)*bytesSlot + nodes*bytesNode))
 	}
 	oldArray, oldNodes := t.array, t.nodes
 	if slots != len(oldArray) {

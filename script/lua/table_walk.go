@@ -14,7 +14,7 @@ func (t *Table) indexOf(n *node) int {
 func (t *Table) Len() int {
 	n := len(t.array)
 	if n > 0 && t.array[n-1].IsNil() {
-		t.work(bits.Len(uint(n)))
+		t.chargeStrict(bits.Len(uint(n)))
 		low := 0 // 0 or a key with a value, while n has none
 		for n-low > 1 {
 			if m := (low + n) / 2; t.array[m-1].IsNil() {
@@ -34,7 +34,7 @@ func (t *Table) Len() int {
 		if high > math.MaxInt32 { // possible only for a table that was built for it; then search from the start
 			for low = 1; !t.GetInt(low).IsNil(); low++ {
 			}
-			t.work(low)
+			t.chargeStrict(low)
 			return low - 1
 		}
 	}
@@ -48,20 +48,18 @@ func (t *Table) Len() int {
 	return low
 }
 
-// Next returns the key that follows in the order of pairs, and its value. It returns the first key for nil, and nil after the last one. ok
-// is false if the table does not have the key. While a table is walked, existing keys may get new values or be removed, but no keys may be
-// added.
+// Next returns the key that follows in the order of pairs, and its value. It returns the first key for nil, and nil after the last one. ok is false if the table does not have the key. During an iteration, existing keys may be changed or removed, but no keys may be added.
 func (t *Table) Next(key Value) (next, value Value, ok bool) {
 	at, ok := t.position(key)
 	if !ok {
 		return Nil, Nil, false
 	}
-	t.work(workOfHop)
-	next, value, _ = t.from(at)
+	t.chargeStrict(workOfHop)
+	next, value, _ = t.entryFrom(at)
 	return next, value, true
 }
 
-// position returns the place behind a key in the order of pairs.
+// position returns the position after a key in the order of pairs.
 func (t *Table) position(key Value) (int, bool) {
 	if key.IsNil() {
 		return 0, true
@@ -75,20 +73,20 @@ func (t *Table) position(key Value) (int, bool) {
 	return 0, false
 }
 
-// from returns the first key with a value from a position on, and the position behind it. It charges for the empty places before the key.
-func (t *Table) from(at int) (key, value Value, behind int) {
-	key, value, behind = t.seek(at)
-	end := behind
+// entryFrom returns the first key with a value at or after a position, and the position after it. It charges for the empty slots before the key.
+func (t *Table) entryFrom(at int) (key, value Value, after int) {
+	key, value, after = t.seek(at)
+	end := after
 	if key.IsNil() {
 		end = len(t.array) + len(t.nodes)
 	}
 	if end-at >= gapsPerStep {
-		t.work((end - at) / gapsPerStep)
+		t.chargeStrict((end - at) / gapsPerStep)
 	}
-	return key, value, behind
+	return key, value, after
 }
 
-func (t *Table) seek(at int) (key, value Value, behind int) {
+func (t *Table) seek(at int) (key, value Value, after int) {
 	for ; at < len(t.array); at++ {
 		if v := t.array[at]; !v.IsNil() {
 			return Int(at + 1), v, at + 1

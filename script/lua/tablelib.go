@@ -18,8 +18,8 @@ func (s *State) AddTable() {
 	s.Globals().SetText("table", lib.Value())
 }
 
-// changeable raises an error for a read-only table.
-func (c *Call) changeable(t *Table) {
+// checkWritable raises an error for a read-only table.
+func (c *Call) checkWritable(t *Table) {
 	if t.readOnly {
 		c.Throw(c.NewString("Attempt to modify a readonly table"))
 	}
@@ -36,13 +36,13 @@ func tableConcat(c *Call) {
 	b := c.NewBuffer()
 	for i := from; i <= to; i++ {
 		c.Charge(1)
-		c.Work(3)
+		c.ChargeStrict(3)
 		switch v := t.GetInt(i); {
 		case v.isString():
 			b.Add(v.str().text)
 		case v.isNumber():
-			c.Work(FormatSteps(v.float()))
-			b.Room(numberLen)
+			c.ChargeStrict(FormatSteps(v.float()))
+			b.Reserve(numberLen)
 			b.Bytes = FormatFloat(b.Bytes, v.float(), digitsShown)
 		default:
 			c.Errorf("invalid value (%s) at index %d in table for 'concat'", v.Kind(), i)
@@ -60,7 +60,7 @@ const numberLen = 32
 // tableForeach calls a function with each key and its value, until it returns something.
 func tableForeach(c *Call) {
 	t, f := c.Table(1), c.Want(2, KindFunction)
-	c.Work(workOfInvoke + workOfHop)
+	c.ChargeStrict(workOfInvoke + workOfHop)
 	for key := Nil; ; {
 		next, value, ok := t.Next(key)
 		if !ok {
@@ -69,8 +69,8 @@ func tableForeach(c *Call) {
 		if next.IsNil() {
 			return
 		}
-		c.Work(workOfVisit)
-		c.Return(next, value) // for the count of memory: f may remove them from the table
+		c.ChargeStrict(workOfVisit)
+		c.Return(next, value) // for the memory count: f may remove them from the table
 		if results := c.Invoke(f, next, value); len(results) > 0 && !results[0].IsNil() {
 			c.Return(results[0])
 			return
@@ -84,7 +84,7 @@ func tableForeachi(c *Call) {
 	t, f := c.Table(1), c.Want(2, KindFunction)
 	n := t.Len()
 	for i := 1; i <= n; i++ {
-		c.Work(workOfVisit)
+		c.ChargeStrict(workOfVisit)
 		if results := c.Invoke(f, Int(i), t.GetInt(i)); len(results) > 0 && !results[0].IsNil() {
 			c.Return(results[0])
 			return
@@ -102,19 +102,19 @@ func tableSetn(c *Call) {
 // tableMaxn returns the largest key that is a number.
 func tableMaxn(c *Call) {
 	t := c.Table(1)
-	c.Work(2 * workOfInvoke)
+	c.ChargeStrict(2 * workOfInvoke)
 	largest := 0.0
 	for at := 0; ; {
-		key, _, behind := t.from(at)
+		key, _, after := t.entryFrom(at)
 		if key.IsNil() {
 			break
 		}
 		c.Charge(1)
-		c.Work(4)
+		c.ChargeStrict(4)
 		if key.isNumber() && key.float() > largest {
 			largest = key.float()
 		}
-		at = behind
+		at = after
 	}
 	c.Return(Number(largest))
 }
@@ -131,7 +131,7 @@ func tableInsert(c *Call) {
 	default:
 		c.Errorf("wrong number of arguments to 'insert'")
 	}
-	c.changeable(t)
+	c.checkWritable(t)
 	c.Charge(insertSteps)
 	for i := end; i > at; i-- {
 		c.Charge(1)
@@ -140,7 +140,7 @@ func tableInsert(c *Call) {
 	t.SetInt(at, c.Arg(c.Len()))
 }
 
-// insertSteps is the cost of an insert, which mostly finds the end of the table.
+// insertSteps is the cost of an insert, most of which is finding the end of the table.
 const insertSteps = 5
 
 func tableRemove(c *Call) {
@@ -150,7 +150,7 @@ func tableRemove(c *Call) {
 	if at < 1 || at > end {
 		return
 	}
-	c.changeable(t)
+	c.checkWritable(t)
 	c.Return(t.GetInt(at))
 	for ; at < end; at++ {
 		c.Charge(1)

@@ -17,7 +17,7 @@ func tableSort(c *Call) {
 	}
 	s := sorter{Call: c, t: t, less: c.Arg(2)}
 	if n > 1 {
-		c.changeable(t)
+		c.checkWritable(t)
 	}
 	s.sort(1, n)
 	c.Return()
@@ -25,13 +25,13 @@ func tableSort(c *Call) {
 
 func (s *sorter) before(a, b Value) bool {
 	s.Charge(1)
-	s.Work(2)
+	s.ChargeStrict(2)
 	if s.less.IsNil() {
 		return s.Less(a, b)
 	}
 	s.Charge(invokeSteps)
 	s.pair = [2]Value{a, b}
-	s.give(s.pair[:]) // for the count of memory: the function may remove them from the table
+	s.setResults(s.pair[:]) // for the memory count: the function may remove them from the table
 	return s.invoke1(s.less, s.pair[:]...).Truth()
 }
 
@@ -69,7 +69,7 @@ func (s *sorter) sort(low, high int) {
 		if high-low == 2 {
 			return
 		}
-		at := s.divide(low, high, middle)
+		at := s.partition(low, high, middle)
 		if at-low < high-at {
 			s.sort(low, at-1)
 			low = at + 1
@@ -80,9 +80,9 @@ func (s *sorter) sort(low, high int) {
 	}
 }
 
-// divide moves the elements that are less than the middle one before it, and the others after it. It returns the new position of the middle
+// partition moves the elements that are less than the middle one before it, and the others after it. It returns the new position of the middle
 // one.
-func (s *sorter) divide(low, high, middle int) int {
+func (s *sorter) partition(low, high, middle int) int {
 	pivot := s.t.GetInt(middle)
 	s.swap(middle, high-1)
 	i, j := low, high-1

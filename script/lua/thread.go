@@ -2,23 +2,22 @@ package lua
 
 import "iter"
 
-// thread is the object behind a coroutine. It runs on a goroutine of its own. iter.Pull runs only one of them at a time: the goroutine that
-// resumes a thread waits for it.
+// thread is the object for a coroutine. It runs on its own goroutine. iter.Pull runs only one of them at a time: the goroutine that resumes a thread waits for it.
 type thread struct {
 	header
-	serial   uint32
-	status   status
-	body     Value
-	top      *Call   // the call that was running when the thread was left
-	levels   int     // value of State.levels when the thread was resumed
-	highest  int     // value of State.highest while the thread does not run
-	stack    int     // bytes of its stack beyond bytesThread
-	transfer []Value // arguments of resume or yield that are being handed over
-	resumer  *thread
-	parts    [][]Value // of its stack, behind the first one; by the strict rules
-	next     func() (struct{}, bool)
-	stop     func()
-	yield    func(struct{}) bool
+	serial     uint32
+	status     status
+	body       Value
+	top        *Call   // the call that was running when the thread was left
+	levels     int     // value of State.levels when the thread was resumed
+	paidHeight int     // value of State.paidHeight while the thread is not running
+	stackBytes int     // bytes of its stack beyond bytesThread
+	transfer   []Value // arguments of resume or yield that are being handed over
+	resumer    *thread
+	segments   [][]Value // of its stack, after the first one; under the strict rules
+	next       func() (struct{}, bool)
+	stop       func()
+	yield      func(struct{}) bool
 }
 
 func (t *thread) value() Value { return Value{p: &t.header} }
@@ -34,12 +33,12 @@ const (
 
 func (t status) String() string { return [...]string{"suspended", "running", "normal", "dead"}[t] }
 
-// ended is the panic that stops a thread that nobody will resume.
-type ended struct{}
+// threadStopped is the panic that stops a thread which will never be resumed.
+type threadStopped struct{}
 
 const (
-	threadStack   = 2 * windowSize
-	threadHighest = 50 // nested Go calls that are paid with bytesThread
+	threadStack      = 2 * windowSize
+	threadPaidHeight = 50 // nested Go calls that bytesThread pays for
 )
 
 func (s *State) newThread(body Value) *thread {
@@ -52,40 +51,40 @@ func (s *State) newThread(body Value) *thread {
 // resume runs a suspended thread until it yields or ends, and returns the values that it hands over. It returns an error that the thread
 // did not catch.
 func (s *State) resume(t *thread, args []Value) ([]Value, *Error) {
-	s.Work(workOfSwitch + 2*len(args))
+	s.ChargeStrict(workOfSwitch + 2*len(args))
 	if t.next == nil {
-		s.Work(workOfThread + len(s.threads)/gapsPerStep) // forget searches the list
+		s.ChargeStrict(workOfThread + len(s.threads)/gapsPerStep) // removeThread searches the list
 	}
 	from := s.thread
-	from.top, from.status, from.highest = s.top, normal, s.highest
+	from.top, from.status, from.paidHeight = s.top, normal, s.paidHeight
 	t.transfer = append([]Value(nil), args...)
 	t.resumer, t.status = from, running
 	levels := s.levels
 	if t.next == nil {
-		t.top, t.highest = newThreadRoot(s, threadStack), threadHighest
+		t.top, t.paidHeight = newThreadRoot(s, threadStack), threadPaidHeight
 		t.next, t.stop = iter.Pull(t.run)
 		s.threads = append(s.threads, t)
 	}
 	t.levels = s.levels
-	s.thread, s.top, s.highest = t, t.top, t.highest
+	s.thread, s.top, s.paidHeight = t, t.top, t.paidHeight
 	t.next()
-	t.top, t.resumer, t.highest = s.top, nil, s.highest
-	s.highest = from.highest
+	t.top, t.resumer, t.paidHeight = s.top, nil, s.paidHeight
+	s.paidHeight = from.paidHeight
 	s.thread, s.top, s.levels = from, from.top, levels
 	from.status = running
 	height := t.top.height
 	if t.status == dead {
-		t.top, t.parts = nil, nil
+		t.top, t.segments = nil, nil
 	}
 	if s.raised == nil {
 		return t.transfer, nil
 	}
 	err, ok := s.raised.(*Error)
 	if !ok {
-		panic(s.raised) // a passed limit ends the script, and not only the thread
+		panic(s.raised) // an exceeded limit aborts the whole script, not only the thread
 	}
 	s.raised = nil
-	s.Work(height * workOfUnwind)
+	s.ChargeStrict(height * workOfUnwind)
 	return nil, err
 }
 
@@ -94,8 +93,8 @@ func (t *thread) run(yield func(struct{}) bool) {
 	s := t.top.State
 	defer func() {
 		t.status = dead
-		s.forget(t)
-		if s.raised != nil || s.ending {
+		s.removeThread(t)
+		if s.raised != nil || s.stoppingThreads {
 			recover()
 		}
 	}()
@@ -104,7 +103,7 @@ func (t *thread) run(yield func(struct{}) bool) {
 	t.transfer = append([]Value(nil), t.top.callAny(t.body, args, 0).values()...)
 }
 
-func (s *State) forget(t *thread) {
+func (s *State) removeThread(t *thread) {
 	for i, o := range s.threads {
 		if o == t {
 			last := len(s.threads) - 1
@@ -122,7 +121,7 @@ func (s *State) suspend(values []Value) []Value {
 	t.transfer = append([]Value(nil), values...)
 	t.status = suspended
 	if !t.yield(struct{}{}) {
-		panic(ended{})
+		panic(threadStopped{})
 	}
 	return t.transfer
 }
@@ -133,9 +132,9 @@ func (s *State) endThreads() {
 		return
 	}
 	raised := s.raised
-	s.raised, s.ending = nil, true
+	s.raised, s.stoppingThreads = nil, true
 	for len(s.threads) > 0 {
 		s.threads[len(s.threads)-1].stop()
 	}
-	s.raised, s.ending = raised, false
+	s.raised, s.stoppingThreads = raised, false
 }

@@ -47,8 +47,8 @@ type (
 		left, right expression
 		line        int
 	}
-	// chain is a .. b .. c, which is concatenated in one step.
-	chain struct {
+	// concatChain is a .. b .. c, which is concatenated in one step.
+	concatChain struct {
 		parts []expression
 		line  int
 	}
@@ -68,7 +68,7 @@ type (
 		upvalues []capture
 		block    *block
 		endLine  int
-		compiled *proto // set by the compiler, which may meet an expression twice
+		compiled *proto // set by the compiler, which may visit an expression twice
 	}
 )
 

@@ -27,13 +27,12 @@ func (k Kind) String() string {
 
 // header is the beginning of every object that a value points to.
 type header struct {
-	kind Kind
-	era  uint8 // shared, or together with walk the number of the last count of memory that met the object
-	walk uint16
+	kind  Kind
+	epoch uint8 // sharedEpoch, or together with mark the number of the last memory count that visited the object
+	mark  uint16
 }
 
-// Value is a Lua value: a pointer that tells the kind, and 64 bits. All numbers point to one shared header, and so do all booleans, so they
-// are never allocated. The zero Value is nil.
+// Value is a Lua value: a pointer that determines the kind, and 64 bits. All numbers point to one shared header, and so do all booleans, so they are never allocated. The zero Value is nil.
 type Value struct {
 	p *header
 	n uint64

@@ -6,45 +6,45 @@ import (
 	"slices"
 )
 
-// Slots move from a source to a target by changes of their two tables:
+// Slots move from a source to a target through changes of their two tables:
 //
-//	target   Come  Rows  Rows ... Rows, closing          Rows  Take
-//	source                                        Give               Learn  Swept
+//	target  BeginImport, ImportPage ... until CaughtUp
+//	source  HandOff
+//	target  ImportPage ..., CommitImport
+//	source  MergeTable, SweepDone
 //
-// Between Give and Take nobody serves them. If the target is silent after Give, the source has it apply Drop, and learns the target's table
-// behind that. Either the slots have a newer epoch there, or the target can never take this copy, and the source applies Keep. Any of these may
-// be lost, late or repeated.
+// Between HandOff and CommitImport no shard serves the slots. If the target is silent after HandOff, the source makes it apply AbortImport, and reads the target's table after that. Either the slots have a newer epoch there, or the target can never commit this import, and the source applies AbortHandoff. Any of these changes may be lost, delayed or repeated.
 
-// Op is the kind of a change. The words are in logs, so they never change.
+// Op is the kind of a change. The strings are stored in Raft logs, so they never change.
 type Op string
 
 // The kinds of changes, each with the fields of Change that it uses.
 const (
-	Found Op = "found" // Shard, Addresses: a group that is alone becomes the first shard of a new cluster
-	Join  Op = "join"  // Shard, Table: an empty group becomes a shard of that cluster
-	Alone Op = "alone" // the shard becomes a group that is alone
+	CreateCluster Op = "found" // Shard, Addresses: a standalone group becomes the first shard of a new cluster
+	JoinCluster   Op = "join"  // Shard, Table: an empty group becomes a shard of that cluster
+	Detach        Op = "alone" // the shard becomes a standalone group
 
-	List   Op = "list"   // Shard, Addresses: the first shard adds a shard
-	Leave  Op = "leave"  // Shard: the first shard marks it as leaving
-	Unlist Op = "unlist" // Shard, Count: the first shard removes one that has no slots
-	Forget Op = "forget" // Shard: the first shard removes one that is lost, and serves its slots without their keys
-	Locate Op = "locate" // Shard, Addresses: its members have changed. With Identity: so has its group
-	Learn  Op = "learn"  // Table: of another shard
-	Common Op = "common" // Count, Number: users, functions and directives were copied from the first shard
+	AddShard     Op = "list"   // Shard, Addresses: the first shard adds a shard
+	MarkLeaving  Op = "leave"  // Shard: the first shard marks it as leaving
+	RemoveShard  Op = "unlist" // Shard, Count: the first shard removes one that has no slots
+	ForceRemove  Op = "forget" // Shard: the first shard removes one that is lost, and serves its slots without their keys
+	SetAddresses Op = "locate" // Shard, Addresses: its members have changed. With Identity: its group has changed too
+	MergeTable   Op = "learn"  // Table: the table of another shard
+	SyncCommon   Op = "common" // Count, Number: users, functions and directives were copied from the first shard
 
-	Want  Op = "want"  // Slots
-	Stop  Op = "stop"  // no more slots are wanted
-	Come  Op = "come"  // Shard, Slots, Epoch, Place, and the source's Revision
-	Rows  Op = "rows"  // Number, Count, Place, Closing
-	Give  Op = "give"  // Shard, Number, Slots, Epoch, and the Revision at which the target began
-	Take  Op = "take"  // Number, Count, and the source's Time at Give
-	Drop  Op = "drop"  // Number: the target ends this copy, unless it has taken it
-	Keep  Op = "keep"  // Number: the source serves the slots again
-	Swept Op = "swept" // Slots, Count: their old keys are removed
+	RequestSlots Op = "want"  // Slots: the shard starts to import them
+	StopMoves    Op = "stop"  // the shard requests no more slots, and aborts its import
+	BeginImport  Op = "come"  // Shard, Slots, Epoch, Cursor, and the source's Revision
+	ImportPage   Op = "rows"  // Number, Count, Cursor, CaughtUp
+	HandOff      Op = "give"  // Shard, Number, Slots, Epoch, and the Revision at which the target began
+	CommitImport Op = "take"  // Number, Count, and the source's Time at HandOff
+	AbortImport  Op = "drop"  // Number: the target aborts this import, unless it has committed it
+	AbortHandoff Op = "keep"  // Number: the source serves the slots again
+	SweepDone    Op = "swept" // Slots, Count: their old keys are removed
 
-	Doubt Op = "doubt" // the state has become the base of a new log, or another group has replaced this one
-	Fence Op = "fence" // Shard: any copy from it ends, since it was restored or is lost
-	Trust Op = "trust" // all other shards have applied Fence, and their tables are learned
+	Suspend Op = "doubt" // the state has become the base of a new log, or another group has replaced this one
+	Fence   Op = "fence" // Shard: any import from it is aborted, since it was restored or is lost
+	Resume  Op = "trust" // all other shards have applied Fence, and their tables have been merged
 )
 
 // Change is a request to change a table.
@@ -55,124 +55,123 @@ type Change struct {
 	Table     *Table   `json:"table,omitzero"`
 	Slots     Set      `json:"slots,omitzero"`
 	Number    uint64   `json:"number,omitzero"`
-	Count     uint64   `json:"count,omitzero"` // what the proposer saw of Move.Pages, or of Sweeps, Commons or Version of the table
+	Count     uint64   `json:"count,omitzero"` // the value that the proposer saw of Move.Pages, or of the table's Sweeps, CommonSyncs or Version
 	Epoch     uint64   `json:"epoch,omitzero"`
 	Revision  uint64   `json:"revision,omitzero"`
 	Time      int64    `json:"time,omitzero"`
-	Place     []byte   `json:"place,omitzero"`
-	Closing   bool     `json:"closing,omitzero"`
+	Cursor    []byte   `json:"place,omitzero"`
+	CaughtUp  bool     `json:"closing,omitzero"`
 	Identity
 }
 
-// Moment is the place in a shard's log at which a change is applied.
-type Moment struct {
+// ApplyContext describes the position in a shard's log at which a change is applied.
+type ApplyContext struct {
 	Revision uint64
 	Time     int64
 	Random   uint64
 }
 
 const (
-	// revisionLead is how many revisions the source may make at least while slots are copied: two minutes at a million writes a second.
+	// revisionLead is the minimum number of revisions that the source may use while slots are copied: two minutes at a million writes a second.
 	revisionLead = 1 << 27
 
-	// forgottenEpochs is added to the epoch of a lost shard's slots. It is more than any move adds that the first shard has not heard of.
-	forgottenEpochs = 1 << 20
+	// forceRemoveEpochs is added to the epoch of a lost shard's slots. It exceeds what moves unknown to the first shard can have added.
+	forceRemoveEpochs = 1 << 20
 )
 
 // Errors of changes.
 var (
 	// ErrOutdated means that the table is not as the proposer saw it.
 	ErrOutdated = errors.New("the slots have changed meanwhile")
-	// ErrGiving means that the source can give the slots when its last gift has ended.
-	ErrGiving = errors.New("the shard is giving other slots away")
-	// ErrAlone means that there is no table.
-	ErrAlone = errors.New("this group is no shard of a cluster: RAFT SHARD ADD makes it one")
-	// ErrDoubt means that Table.Doubt is set.
-	ErrDoubt = errors.New("this shard was restored, or its cluster has removed it: see RAFT SHARD REJOIN and RAFT SHARD ALONE")
+	// ErrHandoffInProgress means that the source can hand off the slots only after its previous handoff has finished.
+	ErrHandoffInProgress = errors.New("the shard is giving other slots away")
+	// ErrNotShard means that there is no table.
+	ErrNotShard = errors.New("this group is no shard of a cluster: RAFT SHARD ADD makes it one")
+	// ErrSuspended means that Table.Suspended is set.
+	ErrSuspended = errors.New("this shard was restored, or its cluster has removed it: see RAFT SHARD REJOIN and RAFT SHARD ALONE")
 
 	errStale = errors.New("keys of slots that have moved away are still being removed; try again")
 )
 
-// Apply returns the table behind a change. Both tables are nil for a group that is alone.
-func (t *Table) Apply(c *Change, at Moment) (*Table, error) {
+// Apply returns the table after a change. The table of a standalone group is nil.
+func (t *Table) Apply(c *Change, at ApplyContext) (*Table, error) {
 	if t == nil {
-		return begin(c, at)
+		return newTable(c, at)
 	}
 	next := *t
 	next.Shards = slices.Clone(t.Shards)
 	if err := next.apply(c, at); err != nil {
 		return t, err
 	}
-	if c.Op == Alone {
+	if c.Op == Detach {
 		return nil, nil
 	}
-	if next.Doubt = next.Doubt || next.forgotten(); next.Doubt || !next.Stays(t.Self) {
+	if next.Suspended = next.Suspended || next.wasForceRemoved(); next.Suspended || !next.IsActive(t.Self) {
 		next.Wanted = Set{}
-		next.drop()
+		next.abortImport()
 	}
 	if next.Spans.Of(t.Self) != t.Spans.Of(t.Self) {
-		next.Changed = at.Revision
+		next.ChangedRevision = at.Revision
 	}
 	next.derive()
 	return &next, nil
 }
 
-// forgotten reports whether the shard was removed by force. One that was emptied and removed goes on redirecting clients. As a group of its own
-// it would take the writes of clients whose map is old, and the cluster would never see those.
-func (t *Table) forgotten() bool { return t.Shard(t.Self) == nil && !t.Spans.Of(t.Self).Empty() }
+// wasForceRemoved reports whether the shard was removed by force. A shard that was drained and then removed keeps redirecting clients. As a standalone group it would accept the writes of clients with an old slot map, and the cluster would never see those.
+func (t *Table) wasForceRemoved() bool { return t.Shard(t.Self) == nil && !t.Spans.Of(t.Self).Empty() }
 
-func begin(c *Change, at Moment) (*Table, error) {
+func newTable(c *Change, at ApplyContext) (*Table, error) {
 	t := &Table{Self: c.Shard, Spans: Spans{{Last: Count - 1}}}
 	switch {
-	case c.Op == Found:
+	case c.Op == CreateCluster:
 		t.Cluster, t.Version, t.Shards = at.Random, 1, []Shard{{ID: c.Shard, Addresses: c.Addresses}}
 		t.Spans[0].Owner, t.Spans[0].Epoch = c.Shard, 1
-	case c.Op == Join && c.Table != nil && c.Table.Stays(c.Shard) && c.Table.Spans.Of(c.Shard).Empty():
+	case c.Op == JoinCluster && c.Table != nil && c.Table.IsActive(c.Shard) && c.Table.Spans.Of(c.Shard).Empty():
 		t.Cluster, t.Version, t.Shards = c.Table.Cluster, c.Table.Version, c.Table.Shards
 		t.Spans = t.Spans.Merge(c.Table.Spans)
 	default:
-		return nil, ErrAlone
+		return nil, ErrNotShard
 	}
 	t.derive()
 	return t, nil
 }
 
-func (t *Table) apply(c *Change, at Moment) error {
+func (t *Table) apply(c *Change, at ApplyContext) error {
 	switch c.Op {
-	case List, Leave, Unlist, Forget:
+	case AddShard, MarkLeaving, RemoveShard, ForceRemove:
 		return t.changeList(c, at)
-	case Want, Come, Rows, Give, Take, Drop, Keep:
+	case RequestSlots, BeginImport, ImportPage, HandOff, CommitImport, AbortImport, AbortHandoff:
 		return t.move(c, at)
-	case Alone:
-		return t.mayBeAlone()
+	case Detach:
+		return t.checkCanDetach()
 	}
 	switch {
-	case c.Op == Learn && c.Table != nil && c.Table.Cluster == t.Cluster:
-		t.learn(c.Table)
-	case c.Op == Locate && t.Shard(c.Shard) != nil:
+	case c.Op == MergeTable && c.Table != nil && c.Table.Cluster == t.Cluster:
+		t.merge(c.Table)
+	case c.Op == SetAddresses && t.Shard(c.Shard) != nil:
 		return t.Shard(c.Shard).locate(c)
-	case c.Op == Common && c.Count == t.Commons:
-		t.Commons, t.FirstUsers = t.Commons+1, c.Number
-	case c.Op == Swept && c.Count == t.Sweeps:
+	case c.Op == SyncCommon && c.Count == t.CommonSyncs:
+		t.CommonSyncs, t.FirstUsersSerial = t.CommonSyncs+1, c.Number
+	case c.Op == SweepDone && c.Count == t.Sweeps:
 		t.Stale, t.Sweeps = t.Stale.Without(c.Slots), t.Sweeps+1
-	case c.Op == Stop:
+	case c.Op == StopMoves:
 		t.Wanted = Set{}
-		t.drop()
+		t.abortImport()
 	case c.Op == Fence:
-		if t.In != nil && t.In.Other == c.Shard {
-			t.drop()
+		if t.Import != nil && t.Import.Peer == c.Shard {
+			t.abortImport()
 		}
-	case c.Op == Doubt, c.Op == Trust:
-		t.Doubt = c.Op == Doubt
+	case c.Op == Suspend, c.Op == Resume:
+		t.Suspended = c.Op == Suspend
 	default:
 		return ErrOutdated
 	}
 	return nil
 }
 
-func (t *Table) mayBeAlone() error {
+func (t *Table) checkCanDetach() error {
 	switch {
-	case !t.Doubt && len(t.Shards) > 1 && (t.Stays(t.Self) || !t.Bare()):
+	case !t.Suspended && len(t.Shards) > 1 && (t.IsActive(t.Self) || !t.IsDrained()):
 		return errors.New("the cluster has other shards: RAFT SHARD REMOVE takes a shard out of it")
 	case t.foreign != nil:
 		return errStale
@@ -180,27 +179,27 @@ func (t *Table) mayBeAlone() error {
 	return nil
 }
 
-func (t *Table) changeList(c *Change, at Moment) error {
+func (t *Table) changeList(c *Change, at ApplyContext) error {
 	s, slots := t.Shard(c.Shard), t.Spans.Of(c.Shard)
 	switch {
 	case t.Self != t.First():
 		return ErrOutdated
 	case c.Shard == t.Self:
 		return errors.New("the first shard keeps the users, functions and directives of the cluster, and cannot leave it")
-	case c.Op == List && s != nil:
+	case c.Op == AddShard && s != nil:
 		s.Leaving = false
-	case c.Op == List && len(t.Shards) == ShardsMax:
+	case c.Op == AddShard && len(t.Shards) == ShardsMax:
 		return fmt.Errorf("a cluster has at most %d shards", ShardsMax)
-	case c.Op == List:
+	case c.Op == AddShard:
 		t.Shards = append(t.Shards, Shard{ID: c.Shard, Addresses: c.Addresses})
-	case s == nil, c.Op == Unlist && (!s.Leaving || !slots.Empty() || c.Count != t.Version):
+	case s == nil, c.Op == RemoveShard && (!s.Leaving || !slots.Empty() || c.Count != t.Version):
 		return ErrOutdated
-	case c.Op == Leave:
+	case c.Op == MarkLeaving:
 		s.Leaving = true
-	case t.foreign != nil && !slots.Among(*t.foreign).Empty():
+	case t.foreign != nil && !slots.Intersect(*t.foreign).Empty():
 		return errStale
 	default:
-		t.Spans = t.Spans.assign(slots, Span{Owner: t.Self, Epoch: t.Spans.Epoch(slots) + forgottenEpochs, Since: at.Revision})
+		t.Spans = t.Spans.assign(slots, Span{Owner: t.Self, Epoch: t.Spans.Epoch(slots) + forceRemoveEpochs, Since: at.Revision})
 		t.Wanted = t.Wanted.Without(slots)
 		t.Shards = slices.DeleteFunc(t.Shards, func(s Shard) bool { return s.ID == c.Shard })
 	}
@@ -208,62 +207,64 @@ func (t *Table) changeList(c *Change, at Moment) error {
 	return nil
 }
 
-func (t *Table) move(c *Change, at Moment) error {
-	copies := t.In != nil && t.In.Number == c.Number
-	gave := t.Out != nil && t.Out.Number == c.Number
+func (t *Table) move(c *Change, at ApplyContext) error {
+	isImport := t.Import != nil && t.Import.Number == c.Number
+	isHandoff := t.Handoff != nil && t.Handoff.Number == c.Number
 	switch {
-	case t.Doubt: // it cannot say whether it has taken a copy
-		return ErrDoubt
-	case c.Op == Want && t.Stays(t.Self):
-		if !c.Slots.Among(t.Lost).Among(t.Stale).Empty() {
+	case t.Suspended: // it cannot know whether it has committed an import
+		return ErrSuspended
+	case c.Op == RequestSlots && t.IsActive(t.Self):
+		if !c.Slots.Intersect(t.Lost).Intersect(t.Stale).Empty() {
 			return errStale
 		}
 		t.Wanted, t.Lost = t.Wanted.With(c.Slots.Without(t.served.With(t.Lost))), t.Lost.Without(c.Slots)
-	case c.Op == Come && t.In == nil && c.Shard != t.Self && c.Epoch == t.Spans.Epoch(c.Slots) && c.Slots.Without(t.Fetchable(c.Shard)).Empty():
-		t.In = &Move{Number: at.Random, Slots: c.Slots, Other: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time, Place: c.Place}
+	case c.Op == BeginImport && t.Import == nil && c.Shard != t.Self && c.Epoch == t.Spans.Epoch(c.Slots) && c.Slots.Without(t.Fetchable(c.Shard)).Empty():
+		t.Import = &Move{Number: at.Random, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time, Cursor: c.Cursor}
 		if at.Revision < c.Revision+revisionLead {
-			t.In.Revision = c.Revision + 2*revisionLead
+			t.Import.Revision = c.Revision + 2*revisionLead
 		}
-	case c.Op == Rows && copies && c.Count == t.In.Pages:
-		in := *t.In
-		in.Pages, in.Place, in.Closing = in.Pages+1, c.Place, in.Closing || c.Closing
-		t.In = &in
-	case c.Op == Give && gave:
-	case c.Op == Give && t.Out != nil:
-		return ErrGiving
-	case c.Op == Give && t.Shard(c.Shard) != nil && c.Slots.Without(t.served).Empty() && c.Epoch == t.Spans.Epoch(c.Slots) && at.Revision < c.Revision:
-		t.Out = &Move{Number: c.Number, Slots: c.Slots, Other: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time}
-	case c.Op == Take && copies && c.Count == t.In.Pages:
-		t.Spans = t.Spans.assign(t.In.Slots, Span{Owner: t.Self, Epoch: t.In.Epoch + 1, Since: at.Revision})
-		t.Wanted, t.In = t.Wanted.Without(t.In.Slots), nil
-	case c.Op == Drop:
-		if copies {
-			t.drop()
+	case c.Op == ImportPage && isImport && c.Count == t.Import.Pages:
+		in := *t.Import
+		in.Pages, in.Cursor, in.CaughtUp = in.Pages+1, c.Cursor, in.CaughtUp || c.CaughtUp
+		t.Import = &in
+	case c.Op == HandOff && isHandoff:
+	case c.Op == HandOff && t.Handoff != nil:
+		return ErrHandoffInProgress
+	case c.Op == HandOff && t.Shard(c.Shard) != nil && c.Slots.Without(t.served).Empty() && c.Epoch == t.Spans.Epoch(c.Slots) && at.Revision < c.Revision:
+		t.Handoff = &Move{Number: c.Number, Slots: c.Slots, Peer: c.Shard, Epoch: c.Epoch, Revision: at.Revision, Time: at.Time}
+	case c.Op == CommitImport && isImport && c.Count == t.Import.Pages:
+		t.Spans = t.Spans.assign(t.Import.Slots, Span{Owner: t.Self, Epoch: t.Import.Epoch + 1, Since: at.Revision})
+		t.Wanted, t.Import = t.Wanted.Without(t.Import.Slots), nil
+	case c.Op == AbortImport:
+		if isImport {
+			t.abortImport()
 		}
-	case c.Op == Keep && gave:
-		t.Wanted, t.Out = t.Wanted.Without(t.Out.Slots), nil
+	case c.Op == AbortHandoff && isHandoff:
+		t.Wanted, t.Handoff = t.Wanted.Without(t.Handoff.Slots), nil
 	default:
 		return ErrOutdated
 	}
 	return nil
 }
 
-// Fetchable returns the wanted slots of a shard that have no old keys here. A late removal of those would hit the new copy.
-func (t *Table) Fetchable(from uint64) Set { return t.Wanted.Among(t.Spans.Of(from)).Without(t.Stale) }
+// Fetchable returns the requested slots of a shard that have no stale keys here. A delayed removal of such keys would hit the new copy.
+func (t *Table) Fetchable(from uint64) Set {
+	return t.Wanted.Intersect(t.Spans.Of(from)).Without(t.Stale)
+}
 
-func (t *Table) drop() {
-	if t.In != nil {
-		t.Stale, t.In = t.Stale.With(t.In.Slots), nil
+func (t *Table) abortImport() {
+	if t.Import != nil {
+		t.Stale, t.Import = t.Stale.With(t.Import.Slots), nil
 	}
 }
 
-// Behind reports whether another shard's table has newer facts.
-func (t *Table) Behind(other *Table) bool {
+// IsOlderThan reports whether another shard's table has newer information.
+func (t *Table) IsOlderThan(other *Table) bool {
 	return other.Version > t.Version || !slices.Equal(t.Spans, t.Spans.Merge(other.Spans)) ||
 		slices.ContainsFunc(other.Shards, func(s Shard) bool { return t.newerIn(&s) != nil })
 }
 
-func (t *Table) learn(other *Table) {
+func (t *Table) merge(other *Table) {
 	if other.Version > t.Version {
 		list := slices.Clone(other.Shards)
 		for i := range list {
@@ -273,18 +274,18 @@ func (t *Table) learn(other *Table) {
 		}
 		t.Shards, t.Version = list, other.Version
 	}
-	t.learnIdentities(other)
-	if t.forgotten() { // its keys may be the only ones that are left of their slots
+	t.mergeIdentities(other)
+	if t.wasForceRemoved() { // its keys may be the only remaining copy of their slots
 		return
 	}
 	had := t.Spans.Of(t.Self)
 	t.Spans = t.Spans.Merge(other.Spans)
 	has := t.Spans.Of(t.Self)
-	t.Stale, t.Lost = t.Stale.With(had.Without(has)), t.Lost.With(has.Without(had)).Among(has)
-	if t.Out != nil && t.Spans.Epoch(t.Out.Slots) > t.Out.Epoch {
-		t.Out = nil
+	t.Stale, t.Lost = t.Stale.With(had.Without(has)), t.Lost.With(has.Without(had)).Intersect(has)
+	if t.Handoff != nil && t.Spans.Epoch(t.Handoff.Slots) > t.Handoff.Epoch {
+		t.Handoff = nil
 	}
-	if t.In != nil && (t.Spans.Epoch(t.In.Slots) > t.In.Epoch || t.Shard(t.In.Other) == nil) {
-		t.drop()
+	if t.Import != nil && (t.Spans.Epoch(t.Import.Slots) > t.Import.Epoch || t.Shard(t.Import.Peer) == nil) {
+		t.abortImport()
 	}
 }

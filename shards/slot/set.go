@@ -60,8 +60,8 @@ func (s Set) Without(o Set) Set {
 	return s
 }
 
-// Among returns the slots that are in both sets.
-func (s Set) Among(o Set) Set { return s.Without(s.Without(o)) }
+// Intersect returns the slots that are in both sets.
+func (s Set) Intersect(o Set) Set { return s.Without(s.Without(o)) }
 
 // Lowest returns the n lowest slots, or all if there are fewer.
 func (s Set) Lowest(n int) (low Set) {
@@ -114,7 +114,7 @@ func (s Set) String() string {
 // MarshalText is String.
 func (s Set) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// UnmarshalText reads what String returns.
+// UnmarshalText parses the format that String returns.
 func (s *Set) UnmarshalText(text []byte) error {
 	if *s = (Set{}); len(text) == 0 {
 		return nil

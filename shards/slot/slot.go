@@ -1,5 +1,4 @@
-// Package slot has the hash slots of Redis Cluster, and the table in which a shard's log says which of them it serves. It is a part of the
-// replicated state, so it knows no clock, no chance and no network.
+// Package slot has the hash slots of Redis Cluster, and the table in which a shard's log records the slots that it serves. It is part of the replicated state, so it uses no clock, randomness or network.
 package slot
 
 import "bytes"

@@ -52,18 +52,18 @@ func TestSetsAndSpansAgainstArrays(t *testing.T) {
 // cluster returns the tables of shards 1 to n. The first has all slots.
 func cluster(t testing.TB, n uint64) []*Table {
 	must := func(table *Table, c Change) *Table {
-		next, err := table.Apply(&c, Moment{})
+		next, err := table.Apply(&c, ApplyContext{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return next
 	}
-	list := []*Table{must(nil, Change{Op: Found, Shard: 1})}
+	list := []*Table{must(nil, Change{Op: CreateCluster, Shard: 1})}
 	for id := uint64(2); id <= n; id++ {
-		list[0] = must(list[0], Change{Op: List, Shard: id})
+		list[0] = must(list[0], Change{Op: AddShard, Shard: id})
 	}
 	for id := uint64(2); id <= n; id++ {
-		list = append(list, must(nil, Change{Op: Join, Shard: id, Table: list[0]}))
+		list = append(list, must(nil, Change{Op: JoinCluster, Shard: id, Table: list[0]}))
 	}
 	return list
 }
@@ -72,7 +72,7 @@ func TestShardsMax(t *testing.T) {
 	table := cluster(t, 1)[0]
 	for id := uint64(2); id <= ShardsMax+1; id++ {
 		var err error
-		if table, err = table.Apply(&Change{Op: List, Shard: id}, Moment{}); (err != nil) != (id > ShardsMax) {
+		if table, err = table.Apply(&Change{Op: AddShard, Shard: id}, ApplyContext{}); (err != nil) != (id > ShardsMax) {
 			t.Fatalf("shard %d: %v", id, err)
 		}
 	}
@@ -80,75 +80,75 @@ func TestShardsMax(t *testing.T) {
 
 const modelSlots = 3
 
-// letter is a proposed change. It may be applied at any later time, and any number of times.
-type letter struct {
+// proposal is a proposed change. It may be applied at any later time, and any number of times.
+type proposal struct {
 	to     int
 	change Change
-	values [modelSlots]int // of Take: what the source had at Give
+	values [modelSlots]int // for CommitImport: the source's values at HandOff
 }
 
-// world has three shards. Each slot has one counter, which its owner raises all the time.
+// world has three shards. Each slot has one counter, which its owner keeps incrementing.
 type world struct {
-	rng     *rand.Rand
-	tables  []*Table
-	values  [3][modelSlots]int
-	letters []letter
-	done    map[Op]int
+	rng       *rand.Rand
+	tables    []*Table
+	values    [3][modelSlots]int
+	proposals []proposal
+	done      map[Op]int
 }
 
 // propose does what the jobs of a shard's leader may do.
 func (w *world) propose(i int) {
 	t, other := w.tables[i], w.rng.IntN(len(w.tables))
-	send := func(to int, c Change) { w.letters = append(w.letters, letter{to: to, change: c}) }
+	send := func(to int, c Change) { w.proposals = append(w.proposals, proposal{to: to, change: c}) }
 	switch n, slots := w.rng.IntN(8), t.Fetchable(uint64(other+1)); {
 	case n == 0:
-		send(i, Change{Op: Want, Slots: Range(w.rng.IntN(modelSlots), w.rng.IntN(modelSlots))})
+		send(i, Change{Op: RequestSlots, Slots: Range(w.rng.IntN(modelSlots), w.rng.IntN(modelSlots))})
 	case n == 1:
-		send(i, Change{Op: Learn, Table: w.tables[other]})
-	case n == 2 && t.Out != nil:
-		send(int(t.Out.Other-1), Change{Op: Drop, Number: t.Out.Number, Shard: t.Self, Slots: t.Out.Slots, Epoch: t.Out.Epoch})
+		send(i, Change{Op: MergeTable, Table: w.tables[other]})
+	case n == 2 && t.Handoff != nil:
+		send(int(t.Handoff.Peer-1), Change{Op: AbortImport, Number: t.Handoff.Number, Shard: t.Self, Slots: t.Handoff.Slots, Epoch: t.Handoff.Epoch})
 	case n == 3:
-		send(i, Change{Op: Swept, Slots: t.Stale, Count: t.Sweeps})
-	case n == 4 && t.In != nil && other == 0:
-		send(i, Change{Op: Drop, Number: t.In.Number})
-	case t.In != nil:
-		send(int(t.In.Other-1), Change{Op: Give, Shard: t.Self, Number: t.In.Number, Slots: t.In.Slots, Epoch: t.In.Epoch, Revision: t.In.Revision})
+		send(i, Change{Op: SweepDone, Slots: t.Stale, Count: t.Sweeps})
+	case n == 4 && t.Import != nil && other == 0:
+		send(i, Change{Op: AbortImport, Number: t.Import.Number})
+	case t.Import != nil:
+		send(int(t.Import.Peer-1), Change{Op: HandOff, Shard: t.Self, Number: t.Import.Number, Slots: t.Import.Slots, Epoch: t.Import.Epoch, Revision: t.Import.Revision})
 	case !slots.Empty():
-		send(i, Change{Op: Come, Shard: uint64(other + 1), Slots: slots, Epoch: t.Spans.Epoch(slots)})
+		send(i, Change{Op: BeginImport, Shard: uint64(other + 1), Slots: slots, Epoch: t.Spans.Epoch(slots)})
 	}
 }
 
-// deliver applies a letter, and proposes what follows from the reply.
-func (w *world) deliver(l letter) {
+// deliver applies a proposal, and proposes what follows from the reply.
+func (w *world) deliver(l proposal) {
 	c, old := &l.change, w.tables[l.to]
-	t, err := old.Apply(c, Moment{Random: w.rng.Uint64()})
+	t, err := old.Apply(c, ApplyContext{Random: w.rng.Uint64()})
 	if err != nil {
 		return
 	}
 	w.tables[l.to] = t
 	w.done[c.Op]++
 	for n := range modelSlots {
-		if c.Op == Take && old.In.Slots.Has(n) {
+		if c.Op == CommitImport && old.Import.Slots.Has(n) {
 			w.values[l.to][n] = l.values[n]
 		} else if t.Stale.Has(n) {
 			w.values[l.to][n] = 0
 		}
 	}
-	if c.Op == Give {
-		w.letters = append(w.letters, letter{int(c.Shard - 1), Change{Op: Take, Number: c.Number}, w.values[l.to]})
-	} else if c.Op == Drop && c.Shard != 0 && t.Spans.Epoch(c.Slots) <= c.Epoch {
-		w.letters = append(w.letters, letter{to: int(c.Shard - 1), change: Change{Op: Keep, Number: c.Number}})
+	if c.Op == HandOff {
+		w.proposals = append(w.proposals, proposal{int(c.Shard - 1), Change{Op: CommitImport, Number: c.Number}, w.values[l.to]})
+	} else if c.Op == AbortImport && c.Shard != 0 && t.Spans.Epoch(c.Slots) <= c.Epoch {
+		w.proposals = append(w.proposals, proposal{to: int(c.Shard - 1), change: Change{Op: AbortHandoff, Number: c.Number}})
 	}
 }
 
-// TestMoves: while changes are lost, late and repeated, no two shards serve a slot, its owner has every write, and no slot stays without one.
+// TestMoves loses, delays and repeats changes. No two shards may serve a slot, its owner must have every write, and no slot may stay without an owner.
 func TestMoves(t *testing.T) {
 	const steps, unservedMax = 20_000, 2000
-	w := &world{rng: rand.New(rand.NewPCG(3, 4)), tables: cluster(t, 3), done: map[Op]int{}, letters: make([]letter, 1, steps)}
+	w := &world{rng: rand.New(rand.NewPCG(3, 4)), tables: cluster(t, 3), done: map[Op]int{}, proposals: make([]proposal, 1, steps)}
 	var written, served [modelSlots]int
 	for step := range steps {
 		w.propose(w.rng.IntN(3))
-		w.deliver(w.letters[max(0, len(w.letters)-1-w.rng.IntN(1<<w.rng.IntN(9)))])
+		w.deliver(w.proposals[max(0, len(w.proposals)-1-w.rng.IntN(1<<w.rng.IntN(9)))])
 		for n := range modelSlots {
 			want := written[n]
 			for i, table := range w.tables {
@@ -165,7 +165,7 @@ func TestMoves(t *testing.T) {
 			}
 		}
 	}
-	if w.done[Take] < 50 || w.done[Keep] < 20 {
+	if w.done[CommitImport] < 50 || w.done[AbortHandoff] < 20 {
 		t.Errorf("too little has happened: %v", w.done)
 	}
 }
@@ -173,7 +173,7 @@ func TestMoves(t *testing.T) {
 // FuzzChange: no change makes a table that cannot be read again.
 func FuzzChange(f *testing.F) {
 	tables := cluster(f, 2)
-	for _, op := range []Op{Join, Learn, Want, Give, Forget, Locate} {
+	for _, op := range []Op{JoinCluster, MergeTable, RequestSlots, HandOff, ForceRemove, SetAddresses} {
 		f.Add(Encode(Change{Op: op, Shard: 2, Table: tables[1], Slots: Range(1, 9), Epoch: 1, Revision: 1}))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
@@ -182,7 +182,7 @@ func FuzzChange(f *testing.F) {
 			return
 		}
 		for _, table := range append(tables, nil) {
-			next, _ := table.Apply(&c, Moment{})
+			next, _ := table.Apply(&c, ApplyContext{})
 			var read *Table
 			if err := json.Unmarshal(Encode(next), &read); err != nil || read.Served() != next.Served() {
 				t.Errorf("%s: %v", Encode(next), err)

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Span is a range of slots that have the same owner. It begins behind the span before it.
+// Span is a range of slots that have the same owner. It begins after the previous span.
 type Span struct {
 	Last  int    `json:"last"`
 	Owner uint64 `json:"owner"`
-	Epoch uint64 `json:"epoch"`          // rises whenever the slots get another owner, so the higher one is the newer fact
-	Since uint64 `json:"since,omitzero"` // in the owner's own table: its revision when it took the slots
+	Epoch uint64 `json:"epoch"`          // increases whenever the slots get a new owner, so the higher one is newer
+	Since uint64 `json:"since,omitzero"` // only in the owner's own table: its revision when it acquired the slots
 }
 
-// Spans cover all slots, in order. Nobody changes a list: a change makes a new one.
+// Spans cover all slots, in order. A list is immutable: a change creates a new one.
 type Spans []Span
 
 // At returns the span of a slot.
@@ -56,7 +56,7 @@ func (list Spans) Epoch(slots Set) (epoch uint64) {
 	return epoch
 }
 
-// Merge returns the newer fact of both lists for each slot.
+// Merge returns, for each slot, the newer entry of the two lists.
 func (list Spans) Merge(other Spans) (merged Spans) {
 	for len(list) > 0 {
 		s := list[0]
@@ -75,7 +75,7 @@ func (list Spans) Merge(other Spans) (merged Spans) {
 	return merged
 }
 
-// assign returns the list in which some slots are as to says.
+// assign returns a list in which the given slots have the owner, epoch and revision of to.
 func (list Spans) assign(slots Set, to Span) (changed Spans) {
 	for n := 0; n < Count; {
 		s := *list.At(n)
@@ -89,7 +89,7 @@ func (list Spans) assign(slots Set, to Span) (changed Spans) {
 	return changed
 }
 
-// extend appends a span, or joins it to the last one if they say the same.
+// extend appends a span, or merges it into the last one if they differ only in their range.
 func (list Spans) extend(s Span) Spans {
 	if n := len(list) - 1; n >= 0 && s == (Span{s.Last, list[n].Owner, list[n].Epoch, list[n].Since}) {
 		list = list[:n]

@@ -9,8 +9,7 @@ import (
 // ShardsMax is how many shards a cluster may have. Each node asks every other shard once a second.
 const ShardsMax = 1000
 
-// Table is what the log of one shard says about its cluster. A group that is alone has none. Nobody changes a table: Apply makes the next one.
-// Tables are stored and sent as JSON, so the names in the tags never change.
+// Table is what the log of one shard records about its cluster. A standalone group has none. A table is immutable: Apply returns a new one. Tables are stored and sent as JSON, so the names in the tags never change.
 type Table struct {
 	Cluster uint64 `json:"cluster"`
 	Self    uint64 `json:"self"`
@@ -19,21 +18,21 @@ type Table struct {
 	Shards  []Shard `json:"shards"`
 	Version uint64  `json:"version"`
 
-	Spans   Spans  `json:"spans"`   // certain for the shard's own slots, and perhaps outdated for others
-	Changed uint64 `json:"changed"` // the shard's revision when it last took or lost slots
+	Spans           Spans  `json:"spans"`   // authoritative for the shard's own slots, and possibly outdated for others
+	ChangedRevision uint64 `json:"changed"` // the shard's revision when it last gained or lost slots
 
-	Wanted Set   `json:"wanted"` // slots that the operator has sent here, and that have not arrived
-	In     *Move `json:"in"`     // slots that are being copied to this shard
-	Out    *Move `json:"out"`    // slots that this shard has given away; it does not know yet whether they were taken
+	Wanted  Set   `json:"wanted"` // slots that the operator has assigned to this shard, and that have not arrived yet
+	Import  *Move `json:"in"`     // slots that are being copied to this shard
+	Handoff *Move `json:"out"`    // slots that this shard has handed off; it does not know yet whether the target has committed the import
 
 	Stale  Set    `json:"stale"`  // slots that may have old keys here. Invariant: none of them is served or copied
-	Sweeps uint64 `json:"sweeps"` // counts Swept, so that a late one has no effect
+	Sweeps uint64 `json:"sweeps"` // counts SweepDone, so that a delayed one has no effect
 
-	Doubt bool `json:"doubt"` // the state is from a backup, or the cluster has given this shard up: it serves no slot
-	Lost  Set  `json:"lost"`  // own slots that arrived after the backup from which the state is
+	Suspended bool `json:"doubt"` // the state is from a backup, or the cluster has removed or replaced this shard: it serves no slot
+	Lost      Set  `json:"lost"`  // owned slots that arrived after the backup from which the state was restored
 
-	Commons    uint64 `json:"commons"`     // counts Common, so that a late one has no effect
-	FirstUsers uint64 `json:"first-users"` // the serial that the copied users had in the first shard
+	CommonSyncs      uint64 `json:"commons"`     // counts SyncCommon, so that a delayed one has no effect
+	FirstUsersSerial uint64 `json:"first-users"` // the serial that the copied users had in the first shard
 
 	served  Set
 	foreign *Set
@@ -42,8 +41,8 @@ type Table struct {
 // Shard is a group in the list of shards.
 type Shard struct {
 	ID        uint64   `json:"id"`
-	Addresses []string `json:"addresses"`        // of its members, for clients. Each shard keeps them up to date itself
-	Leaving   bool     `json:"leaving,omitzero"` // it takes no slots, and is removed when it has none
+	Addresses []string `json:"addresses"`        // the client addresses of its members. Each shard keeps them up to date itself
+	Leaving   bool     `json:"leaving,omitzero"` // it accepts no slots, and is removed when it has none
 	Identity
 }
 
@@ -51,17 +50,17 @@ type Shard struct {
 type Move struct {
 	Number uint64 `json:"number"` // random, and never used again
 	Slots  Set    `json:"slots"`
-	Other  uint64 `json:"other"` // the shard at the other end
-	Epoch  uint64 `json:"epoch"` // the highest one of the slots when the copy began
+	Peer   uint64 `json:"other"` // the shard at the other end
+	Epoch  uint64 `json:"epoch"` // the highest epoch of the slots when the copy began
 
-	// The source must give the slots below the revision at which the target began. So a key never gets a revision that it had before.
-	Revision uint64 `json:"revision"` // In: at which the target began. Out: at which the source gave the slots
+	// The source must hand off the slots below the revision at which the target began. So a key never gets a revision that it had before.
+	Revision uint64 `json:"revision"` // Import: the revision at which the target began. Handoff: the revision of the handoff
 	Time     int64  `json:"time"`     // log time at that moment
 
 	// Only the target has these.
-	Pages   uint64 `json:"pages,omitzero"`   // applied so far
-	Place   []byte `json:"place,omitzero"`   // where the next page begins; nil in the middle of a page that takes several requests
-	Closing bool   `json:"closing,omitzero"` // the copy has caught up, and the source is asked to give the slots
+	Pages    uint64 `json:"pages,omitzero"`   // applied so far
+	Cursor   []byte `json:"place,omitzero"`   // where the next page begins; nil in the middle of a page that takes several requests
+	CaughtUp bool   `json:"closing,omitzero"` // the copy has caught up, and the source is asked to hand off the slots
 }
 
 // UnmarshalJSON reads a table, and refuses one that the methods could not use.
@@ -79,16 +78,16 @@ func (t *Table) UnmarshalJSON(text []byte) error {
 
 // derive computes the fields that follow from the others.
 func (t *Table) derive() {
-	t.served, t.foreign = t.Held(), nil
-	if t.Out != nil {
-		t.served = t.served.Without(t.Out.Slots)
+	t.served, t.foreign = t.Owned(), nil
+	if t.Handoff != nil {
+		t.served = t.served.Without(t.Handoff.Slots)
 	}
-	if t.Doubt {
+	if t.Suspended {
 		t.served = Set{}
 	}
 	foreign := t.Stale
-	if t.In != nil {
-		foreign = foreign.With(t.In.Slots)
+	if t.Import != nil {
+		foreign = foreign.With(t.Import.Slots)
 	}
 	if !foreign.Empty() {
 		t.foreign = &foreign
@@ -109,10 +108,10 @@ func (t *Table) Served() Set {
 	return t.served
 }
 
-// Held returns the slots whose keys are this shard's: those that it serves, is giving away, or would serve without Doubt.
-func (t *Table) Held() Set { return t.Spans.Of(t.Self).Without(t.Lost) }
+// Owned returns the slots whose keys belong to this shard: those that it serves, is handing off, or would serve if it were not suspended.
+func (t *Table) Owned() Set { return t.Spans.Of(t.Self).Without(t.Lost) }
 
-// Foreign returns the slots whose keys here are only a part of a copy, or left from before a move. It is nil if there are none.
+// Foreign returns the slots whose keys here are an incomplete copy, or left over from a move. It is nil if there are none.
 func (t *Table) Foreign() *Set {
 	if t == nil {
 		return nil
@@ -120,7 +119,7 @@ func (t *Table) Foreign() *Set {
 	return t.foreign
 }
 
-// First returns the shard from which the cluster grew.
+// First returns the shard that created the cluster.
 func (t *Table) First() uint64 { return t.Shards[0].ID }
 
 // Shard returns a shard of the list, or nil.
@@ -131,14 +130,16 @@ func (t *Table) Shard(id uint64) *Shard {
 	return nil
 }
 
-// Stays reports whether a shard is in the list, and is not leaving.
-func (t *Table) Stays(id uint64) bool {
+// IsActive reports whether a shard is in the list, and is not leaving.
+func (t *Table) IsActive(id uint64) bool {
 	s := t.Shard(id)
 	return s != nil && !s.Leaving
 }
 
-// Bare reports whether the shard has no slot and no key.
-func (t *Table) Bare() bool { return t.Spans.Of(t.Self).Empty() && t.In == nil && t.Stale.Empty() }
+// IsDrained reports whether the shard has no slot and no key.
+func (t *Table) IsDrained() bool {
+	return t.Spans.Of(t.Self).Empty() && t.Import == nil && t.Stale.Empty()
+}
 
 // Encode returns a table, a change, or any other value that JSON can hold.
 func Encode(v any) []byte {

@@ -44,14 +44,14 @@ func TestBackupAndRestore(t *testing.T) {
 	n := start(t, "")
 	revision := fill(n)
 	dir := t.TempDir()
-	first, second, past := filepath.Join(dir, "first"), filepath.Join(dir, "second"), filepath.Join(dir, "past")
+	first, second, older := filepath.Join(dir, "first"), filepath.Join(dir, "second"), filepath.Join(dir, "past")
 	said := run(t, "backup", "--from", n.Addr, "--out", first)
 	if "(integer) "+word(said, "revision") != revision {
 		t.Errorf("backup says %q at revision %s", said, revision)
 	}
 	change(n)
 	run(t, "backup", "--from", n.Addr, "--out", second)
-	again := run(t, "backup", "--from", n.Addr, "--revision", word(said, "revision"), "--out", past)
+	again := run(t, "backup", "--from", n.Addr, "--revision", word(said, "revision"), "--out", older)
 	if word(again, "content") != word(said, "content") {
 		t.Errorf("the content of one revision: %q then, %q later", said, again)
 	}
@@ -61,7 +61,7 @@ func TestBackupAndRestore(t *testing.T) {
 		t.Errorf("files left: %s", left)
 	}
 	cluster := n.field("RAFT INFO", "cluster")
-	for _, file := range []string{first, past} {
+	for _, file := range []string{first, older} {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			made := filepath.Join(t.TempDir(), "new")
 			out := run(t, "restore", "--from", file, "--dir", made)
@@ -78,7 +78,7 @@ func TestBackupAndRestore(t *testing.T) {
 			if r.field("RAFT INFO", "cluster") == cluster {
 				t.Error("the restored node belongs to the old cluster")
 			}
-			joinAndLook(t, r)
+			joinAndCompare(t, r)
 		})
 	}
 	r := start(t, restored(t, second))
@@ -118,12 +118,12 @@ func TestBumpRevision(t *testing.T) {
 		if _, err := r.try("HISTORY a FROM " + fmt.Sprint(revision+1)); err == nil || !strings.Contains(err.Error(), "COMPACTED") {
 			t.Errorf("HISTORY from a revision that was passed over: %v", err)
 		}
-		joinAndLook(t, r)
+		joinAndCompare(t, r)
 	}
 }
 
-// joinAndLook lets a node join, and compares its data. The node needs a snapshot, since the log does not have everything.
-func joinAndLook(t *testing.T, r *node) {
+// joinAndCompare lets a node join, and compares its data. The node needs a snapshot, since the log does not have everything.
+func joinAndCompare(t *testing.T, r *node) {
 	t.Helper()
 	r.ask("SET after 1")
 	joined := start(t, "", "--join", r.Addr)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Two of three nodes are lost for ever. The third one becomes a cluster of one, which others join.
+// Two of three nodes are permanently lost. The third one becomes a single-node group, which others join.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	a := start(t, "")
@@ -38,7 +38,7 @@ func TestRecover(t *testing.T) {
 	if r.field("RAFT INFO", "cluster") == cluster {
 		t.Error("the recovered node belongs to the old cluster")
 	}
-	joinAndLook(t, r)
+	joinAndCompare(t, r)
 }
 
 // TestRecoverFlushed: the state on disk may be ahead of the commit index in the log on disk, since that index is not synced on its own.
@@ -82,12 +82,12 @@ func TestSkipEntry(t *testing.T) {
 	n := start(t, "")
 	n.ask("SET a 1")
 	index := ""
-	for alone := false; !alone; { // the server writes entries of its own, and one of them may come between
+	for adjacent := false; !adjacent; { // the server writes entries of its own, and one of them may come between
 		n.ask("DEL b")
 		before := n.field("REVISION INFO", "applied-index")
 		n.ask("SET b 1")
 		index = n.field("REVISION INFO", "applied-index")
-		alone = index == next(t, before)
+		adjacent = index == next(t, before)
 	}
 	n.ask("SET c 1")
 	n.Kill()

@@ -50,7 +50,7 @@ func start(t *testing.T, dir string, args ...string) *node {
 	return &node{s, t, dir}
 }
 
-// stop ends it in order.
+// stop shuts the node down cleanly.
 func (n *node) stop() {
 	n.t.Helper()
 	if err := n.Stop(askMax); err != nil {
@@ -146,7 +146,7 @@ func run(t *testing.T, args ...string) string {
 // progress is a line of a tool that takes more than two seconds, such as "checking the content (4s)".
 var progress = regexp.MustCompile(`(?m)^.* \((\d+m)?\d+s\)\n`)
 
-// tool runs a tool and returns its output without the lines that say how far it is.
+// tool runs a tool and returns its output without the progress lines.
 func tool(args ...string) (string, error) {
 	out, err := exec.Command(program, args...).CombinedOutput()
 	if err != nil {

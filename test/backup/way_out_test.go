@@ -13,14 +13,14 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestWayOut follows docs/recovery.md: a script hangs all members, a start names it, and the group goes on without it.
+// TestWayOut follows docs/recovery.md: a script hangs all members, the log at startup names it, and the group continues without it.
 func TestWayOut(t *testing.T) {
 	t.Parallel()
 	a := start(t, "")
 	group := []*node{a, start(t, "", "--join", a.Addr), start(t, "", "--join", a.Addr)}
 	a.eventually("WAIT 2 1", "(integer) 2")
 	fill(a)
-	a.want("CONFIG SET script-steps-max 1000000000000000 large-request-changes 0", "OK") // without a limit, and not beside the log
+	a.want("CONFIG SET script-steps-max 1000000000000000 large-request-changes 0", "OK") // without a limit, and not in the background
 	c, err := wire.Dial(a.Addr, askMax)
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestWayOut(t *testing.T) {
 	r := start(t, a.dir)
 	r.want("EXISTS report", "(integer) 0")
 	wantFilled(r)
-	joinAndLook(t, r)
+	joinAndCompare(t, r)
 }
 
 // awaitHanging returns when the node in dir was seen at the same entry many times in a row.

@@ -35,7 +35,7 @@ const (
 // kinds are the fixtures that fill builds.
 var kinds = []string{"list", "set", "hash", "zset"}
 
-// needsMachine skips a test of latencies unless it was asked for. Beside other tests it would measure their load.
+// needsMachine skips a latency test unless it was requested. If it ran concurrently with other tests, it would measure their load.
 func needsMachine(t *testing.T) {
 	t.Helper()
 	if !*measure {
@@ -95,8 +95,8 @@ func (h *host) fill(prefix string) {
 	}
 }
 
-// beside measures the waits of a neighbour while work runs, and compares them with the limit.
-func (h *host) beside(what string, work func()) {
+// measureDuring measures the waits of a neighbour while work runs, and compares them with the limit.
+func (h *host) measureDuring(what string, work func()) {
 	h.t.Helper()
 	n := newNeighbour(h.t, h.srv.Addr)
 	n.toggle()
@@ -129,8 +129,8 @@ func (l latencies) at(q float64) time.Duration {
 	return l[min(int(q*float64(len(l))), len(l)-1)]
 }
 
-// stay repeats the step until the other client was measured for long enough.
-func stay(step func()) func() {
+// repeatForMeasurement repeats the step until the other client was measured for long enough.
+func repeatForMeasurement(step func()) func() {
 	return func() {
 		for end := time.Now().Add(quietTime); time.Now().Before(end); {
 			step()
@@ -140,7 +140,7 @@ func stay(step func()) func() {
 
 func (h *host) measureQuiet() {
 	h.t.Helper()
-	h.beside(quiet, func() {
+	h.measureDuring(quiet, func() {
 		tick := time.NewTimer(quietTime)
 		<-tick.C
 	})
@@ -155,13 +155,13 @@ func TestChangesOfBigKeys(t *testing.T) {
 	h.fill("a:")
 	h.fill("b:")
 	h.settle("compaction behind the fill")
-	h.beside("RENAME", stay(func() {
+	h.measureDuring("RENAME", repeatForMeasurement(func() {
 		for _, k := range kinds {
 			h.do("RENAME", "a:"+k, "x")
 			h.do("RENAME", "x", "a:"+k)
 		}
 	}))
-	h.beside("MOVE", stay(func() {
+	h.measureDuring("MOVE", repeatForMeasurement(func() {
 		for _, k := range kinds {
 			h.do("MOVE", "a:"+k, "1")
 			h.do("SELECT", "1")
@@ -169,37 +169,37 @@ func TestChangesOfBigKeys(t *testing.T) {
 			h.do("SELECT", "0")
 		}
 	}))
-	h.beside("SWAPDB", stay(func() { h.do("SWAPDB", "0", "1") }))
+	h.measureDuring("SWAPDB", repeatForMeasurement(func() { h.do("SWAPDB", "0", "1") }))
 	if h.do("EXISTS", "a:list").Int == 0 {
 		h.do("SWAPDB", "0", "1")
 	}
 	h.settle("compaction behind those")
-	h.beside("DEL, UNLINK", func() {
+	h.measureDuring("DEL, UNLINK", func() {
 		h.do("DEL", "a:list", "a:hash")
 		h.do("UNLINK", "a:set", "a:zset")
-		h.emptied()
+		h.waitCompacted()
 	})
-	h.beside("PEXPIRE", func() {
+	h.measureDuring("PEXPIRE", func() {
 		for _, k := range kinds {
 			h.do("PEXPIRE", "b:"+k, "1")
 		}
-		h.emptied()
+		h.waitCompacted()
 	})
 	h.fill("c:")
 	h.settle("compaction behind the fill")
-	h.beside("FLUSHALL", func() {
+	h.measureDuring("FLUSHALL", func() {
 		h.do("FLUSHALL")
-		h.emptied()
+		h.waitCompacted()
 	})
 }
 
 func (h *host) settle(what string) {
 	h.t.Helper()
-	h.beside(what, h.emptied)
+	h.measureDuring(what, h.waitCompacted)
 }
 
-// emptied returns when the present history is compacted, and nothing is left of it.
-func (h *host) emptied() {
+// waitCompacted returns when the current history has been compacted and freed.
+func (h *host) waitCompacted() {
 	h.t.Helper()
 	c := h.dial()
 	target, err := c.Do("REVISION")
@@ -235,7 +235,7 @@ func field(info, name string) int64 {
 	return -1
 }
 
-// TestStartWithBigKeys measures a start with big keys, after a clean end and after a kill.
+// TestStartWithBigKeys measures startup with big keys, after a clean shutdown and after a kill.
 func TestStartWithBigKeys(t *testing.T) {
 	dir := t.TempDir()
 	command, err := process.Resolve("redoubt", dir)

@@ -33,7 +33,7 @@ const (
 	timeNoise   = 10 * time.Millisecond
 	memoryNoise = 16 << 20
 
-	aftermath = 100 * time.Millisecond // for which neighbours go on behind the reply
+	aftermath = 100 * time.Millisecond // how long neighbours continue after the reply
 	rssEvery  = 5 * time.Millisecond
 )
 
@@ -55,7 +55,7 @@ func TestCommands(t *testing.T) {
 		fails := true
 		for try := 0; fails && try < *tries; try++ {
 			o = ours.run(command)
-			missed, fails = o.judge(theirs)
+			missed, fails = o.check(theirs)
 		}
 		fmt.Printf(row, command, o.waits[0], o.waits[1], ms(o.took), ms(theirs.took), ms(theirs.waits[0].worst),
 			fmt.Sprint(o.memory>>20), fmt.Sprint((o.reply+o.stored)>>20), strings.Join(missed, " "))
@@ -135,14 +135,14 @@ func newRedis(t *testing.T) *subject {
 type outcome struct {
 	waits  [2]waits // on the same node, and on a follower
 	took   time.Duration
-	memory int64  // by which the process grew at most
+	memory int64  // peak growth of the process
 	reply  int64  // bytes
 	stored int64  // bytes of the key "out"
 	begins string // the beginning of the replies
 }
 
-// judge returns the bars that were missed, and whether that fails the test. redis is zero if redis-server was not asked.
-func (o outcome) judge(redis outcome) (missed []string, fails bool) {
+// check returns the targets that were missed, and whether that fails the test. redis is zero if redis-server was not measured.
+func (o outcome) check(redis outcome) (missed []string, fails bool) {
 	for line := range strings.Lines(o.begins) {
 		if line[0] == '$' { // any bytes may follow
 			break
@@ -197,14 +197,14 @@ func (s *subject) exchange(requests []byte, o *outcome) {
 	must(s.t, c.SetDeadline(began.Add(replyMax)))
 	_, err = c.Write(requests)
 	must(s.t, err)
-	for kept := 0; !bytes.HasSuffix(buf[:kept], []byte(mark+"\r\n")); {
-		n, err := c.Read(buf[kept:])
+	for retained := 0; !bytes.HasSuffix(buf[:retained], []byte(mark+"\r\n")); {
+		n, err := c.Read(buf[retained:])
 		if err != nil {
 			s.t.Fatalf("%v behind %q\n%s", err, o.begins, s.srv.Tail())
 		}
-		o.begins += string(buf[kept:][:min(n, shown-len(o.begins))])
+		o.begins += string(buf[retained:][:min(n, shown-len(o.begins))])
 		o.reply += int64(n)
-		kept = copy(buf, buf[max(0, kept+n-shown):kept+n])
+		retained = copy(buf, buf[max(0, retained+n-shown):retained+n])
 	}
 	o.took = time.Since(began)
 }

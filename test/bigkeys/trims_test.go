@@ -21,9 +21,9 @@ func TestTrims(t *testing.T) {
 	} {
 		h.each(trim.add)
 		h.settle("compaction behind the fill")
-		h.beside(trim.trim[0], func() {
+		h.measureDuring(trim.trim[0], func() {
 			h.do(trim.trim...)
-			h.emptied()
+			h.waitCompacted()
 		})
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-const lasting = time.Hour // validity of a certificate, before and after now
+const validity = time.Hour // of a certificate, before and after now
 
 // Authority signs certificates.
 type Authority struct {
@@ -57,7 +57,7 @@ func NewAuthority(t testing.TB) *Authority {
 // sign makes a certificate. It has a new key, or the authority's new key if it is the authority's own certificate.
 func (a *Authority) sign(t testing.TB, template *x509.Certificate) (*ecdsa.PrivateKey, []byte) {
 	t.Helper()
-	template.NotBefore, template.NotAfter = time.Now().Add(-lasting), time.Now().Add(lasting)
+	template.NotBefore, template.NotAfter = time.Now().Add(-validity), time.Now().Add(validity)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)

@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	accounts  = 6
-	fortune   = 100 // of each account at first
-	bankPause = 5 * time.Millisecond
+	accounts       = 6
+	initialBalance = 100 // of each account at first
+	bankPause      = 5 * time.Millisecond
 )
 
-// The bank moves money with WATCH and MULTI and looks at all accounts at once: their sum never changes.
+// bank moves money with WATCH and MULTI, and reads all accounts at once: their sum never changes.
 func bank() workload {
-	return workload{name: "bank", each: 2, open: openBank, run: transfer, final: auditLast, check: checkBank}
+	return workload{name: "bank", clientsPerNode: 2, open: openBank, run: transfer, final: auditLast, check: checkBank}
 }
 
-func openBank(tr *trial, h *history, c *client) {
+func openBank(tr *harness, h *history, c *client) {
 	command := []string{"MSET"}
 	for i := range accounts {
-		command = append(command, tr.key("account", i), strconv.Itoa(fortune))
+		command = append(command, tr.key("account", i), strconv.Itoa(initialBalance))
 	}
-	tr.insist(h, c, "MSET", command)
+	tr.retryUntilAnswered(h, c, "MSET", command)
 }
 
-func transfer(tr *trial, h *history, c *client) {
+func transfer(tr *harness, h *history, c *client) {
 	for n := c.id; tr.running(); n++ {
 		if n%4 == 0 {
 			tr.audit(h, c)
@@ -37,7 +37,7 @@ func transfer(tr *trial, h *history, c *client) {
 	}
 }
 
-func (tr *trial) move(h *history, c *client, a, b string) {
+func (tr *harness) move(h *history, c *client, a, b string) {
 	r, result := c.do([]string{"WATCH", a, b}, []string{"MGET", a, b})
 	if result != done || len(r.Elems) != 2 {
 		tr.wait(20 * time.Millisecond)
@@ -51,7 +51,7 @@ func (tr *trial) move(h *history, c *client, a, b string) {
 const kindAudit = "MGET of all"
 
 // audit asks for all accounts, with a transaction or with one command.
-func (tr *trial) audit(h *history, c *client) {
+func (tr *harness) audit(h *history, c *client) {
 	if c.rng.IntN(2) == 0 {
 		tr.ask(h, c, kindAudit, tr.allAccounts())
 		return
@@ -63,7 +63,7 @@ func (tr *trial) audit(h *history, c *client) {
 	tr.ask(h, c, kindAudit, append(commands, []string{"EXEC"})...)
 }
 
-func (tr *trial) allAccounts() []string {
+func (tr *harness) allAccounts() []string {
 	command := []string{"MGET"}
 	for i := range accounts {
 		command = append(command, tr.key("account", i))
@@ -71,7 +71,9 @@ func (tr *trial) allAccounts() []string {
 	return command
 }
 
-func auditLast(tr *trial, h *history, c *client) { tr.insist(h, c, kindAudit, tr.allAccounts()) }
+func auditLast(tr *harness, h *history, c *client) {
+	tr.retryUntilAnswered(h, c, kindAudit, tr.allAccounts())
+}
 
 func checkBank(ops []op) (wrong []string) {
 	for _, o := range ops {
@@ -83,8 +85,8 @@ func checkBank(ops []op) (wrong []string) {
 			n, _ := strconv.Atoi(e.Text)
 			sum += n
 		}
-		if len(o.reply.Elems) != accounts || sum != accounts*fortune {
-			wrong = append(wrong, fmt.Sprintf("the accounts sum up to %d, want %d: %s", sum, accounts*fortune, o))
+		if len(o.reply.Elems) != accounts || sum != accounts*initialBalance {
+			wrong = append(wrong, fmt.Sprintf("the accounts sum up to %d, want %d: %s", sum, accounts*initialBalance, o))
 		}
 	}
 	return wrong

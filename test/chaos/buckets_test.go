@@ -18,10 +18,9 @@ const (
 	bucketRate = 25 // units for each microsecond, so tokens for each second
 )
 
-// Buckets of tokens are rate limiters in a script, which clients of all nodes ask. A call takes a token if there is one, and tells its number, whether it was let
-// through, what is left, and the time. So the next call's answer is known. Calls without an answer leave gaps in the numbers, and each may have taken a token.
+// buckets are token bucket rate limiters in a script, which clients of all nodes call. A call takes a token if there is one, and returns its sequence number, whether it was allowed, the tokens left, and the time. So the next call's answer is predictable. Calls without an answer leave gaps in the numbers, and each may have taken a token.
 func buckets() workload {
-	return workload{name: "buckets", each: 2, open: loadBucket, run: takeTokens, final: lastTokens, check: checkBuckets}
+	return workload{name: "buckets", clientsPerNode: 2, open: loadBucket, run: takeTokens, final: lastTokens, check: checkBuckets}
 }
 
 const (
@@ -39,24 +38,24 @@ return string.format('%d %d %d %d', n, allowed, left, now)`
 )
 
 // take is a call of the script. All nodes know it since one has loaded it.
-func (tr *trial) take(n int) []string {
+func (tr *harness) take(n int) []string {
 	return []string{kindTake, fmt.Sprintf("%x", sha1.Sum([]byte(bucketScript))), "1", tr.key("bucket", n%bucketKeys), fmt.Sprint(bucketFull), fmt.Sprint(bucketRate)}
 }
 
-func loadBucket(tr *trial, h *history, c *client) {
-	tr.insist(h, c, calm+" SCRIPT", []string{"SCRIPT", "LOAD", bucketScript})
+func loadBucket(tr *harness, h *history, c *client) {
+	tr.retryUntilAnswered(h, c, calm+" SCRIPT", []string{"SCRIPT", "LOAD", bucketScript})
 }
 
-func takeTokens(tr *trial, h *history, c *client) {
+func takeTokens(tr *harness, h *history, c *client) {
 	for n := c.id; tr.running(); n++ {
 		tr.ask(h, c, kindTake, tr.take(n))
 		tr.wait(bucketPause)
 	}
 }
 
-func lastTokens(tr *trial, h *history, c *client) {
+func lastTokens(tr *harness, h *history, c *client) {
 	for n := range bucketKeys {
-		tr.insist(h, c, calm+" "+kindTake, tr.take(n))
+		tr.retryUntilAnswered(h, c, calm+" "+kindTake, tr.take(n))
 	}
 }
 
@@ -123,10 +122,10 @@ func checkBucket(all []taken, maybe int64) (wrong []string) {
 		}
 		missing := x.n - last.n - 1
 		maybe -= missing
-		most := min(bucketFull, last.left+(x.at-last.at)*bucketRate)
+		limit := min(bucketFull, last.left+(x.at-last.at)*bucketRate)
 		found := x.left + x.allowed*oneToken
-		if found > most || found < most-missing*oneToken {
-			say("there were %d before the call, want %d less up to %d tokens:\n%s\n%s", found, most, missing, last.op, x.op)
+		if found > limit || found < limit-missing*oneToken {
+			say("there were %d before the call, want %d less up to %d tokens:\n%s\n%s", found, limit, missing, last.op, x.op)
 		}
 		if (x.allowed == 1) != (found >= oneToken) {
 			say("it was let through or not, with %d before the call: %s", found, x.op)
@@ -167,7 +166,7 @@ func TestBucketChecker(t *testing.T) {
 			6 7 1` + call + `1 1 19000000 1000
 			0 5 2` + call + `2 1 18025000 2000`, "before number"},
 	} {
-		if got := strings.Join(checkBuckets(told(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
+		if got := strings.Join(checkBuckets(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
 			t.Errorf("%s: said %q, want %q", test.name, got, test.want)
 		}
 	}

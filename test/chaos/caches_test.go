@@ -29,7 +29,7 @@ const (
 // of its own, and reads it right afterwards. Another reads all counters. A client must see its own
 // writes at once, and those of others after staleMax.
 func caches() workload {
-	return workload{name: "caches", each: 2, run: useCache, check: checkCaches}
+	return workload{name: "caches", clientsPerNode: 2, run: useCache, check: checkCaches}
 }
 
 // cachingClient does what the docs ask of a client with a cache.
@@ -40,7 +40,7 @@ type cachingClient struct {
 	lastPing time.Duration // when the last PING that was answered was sent
 }
 
-func useCache(tr *trial, h *history, c *client) {
+func useCache(tr *harness, h *history, c *client) {
 	if forwards(c.node) { // CLIENT TRACKING needs a cluster client
 		return
 	}
@@ -72,7 +72,7 @@ func (c *cachingClient) invalidate(push wire.Reply) {
 func (c *cachingClient) connected() bool { return c.conn != nil && c.conns == c.tracking }
 
 // ping takes the invalidations that the node has sent so far, and reports whether the cache may be used.
-func (c *cachingClient) ping(tr *trial) bool {
+func (c *cachingClient) ping(tr *harness) bool {
 	begin := tr.now()
 	if !c.connected() {
 		clear(c.values)
@@ -90,7 +90,7 @@ func (c *cachingClient) ping(tr *trial) bool {
 }
 
 // read answers from the cache if it can. asOf is the time up to which the client has taken invalidations.
-func (c *cachingClient) read(tr *trial, h *history, key string, asOf time.Duration) {
+func (c *cachingClient) read(tr *harness, h *history, key string, asOf time.Duration) {
 	if !c.connected() {
 		return
 	}
@@ -101,7 +101,7 @@ func (c *cachingClient) read(tr *trial, h *history, key string, asOf time.Durati
 	}
 }
 
-func (c *cachingClient) write(tr *trial, h *history, key string) {
+func (c *cachingClient) write(tr *harness, h *history, key string) {
 	command := []string{"INCR", key}
 	if c.rng.IntN(2) == 0 {
 		command = []string{"EVAL", incrScript, "2", key, key + ":padding"}
@@ -162,7 +162,7 @@ func TestCacheChecker(t *testing.T) {
 			0 5 1 INCR k = (1)
 			5 5 1 CACHED GET k = nil`, "its own write"},
 	} {
-		if got := strings.Join(checkCaches(told(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
+		if got := strings.Join(checkCaches(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
 			t.Errorf("%s: said %q, want %q", test.name, got, test.want)
 		}
 	}

@@ -34,11 +34,11 @@ var (
 
 const (
 	voters   = 3
-	startMax = 5 * time.Minute // limit for things that take a moment; a run at the least priority spends much of it waiting
+	startMax = 5 * time.Minute // limit for operations that normally take a moment; a run at the lowest priority spends much of it waiting
 )
 
-// trial is one run: a group, its clients, and the replies that they got.
-type trial struct {
+// harness is one run: a group, its clients, and the replies that they got.
+type harness struct {
 	*testing.T
 	rig      *cluster.Rig
 	dir      string
@@ -49,19 +49,19 @@ type trial struct {
 	faultMax time.Duration
 	began    time.Time
 
-	shards []*trial   // all groups; clients and counts belong to the first
-	base   int        // the place of this group's first node in net, disks and clocks
+	shards []*harness // all groups; clients and counts belong to the first
+	base   int        // the index of this group's first node in net, disks and clocks
 	tag    string     // of keys that stay in this group
 	moving sync.Mutex // held while the slot of the workloads is moved
 	trap   *trap      // reads the logs of all groups
-	source *trial     // the group that this one follows, or nil
+	source *harness   // the group that this one replicates from, or nil
 
 	unclaimed atomic.Pointer[cluster.Node] // see awaitClaim
 
-	round   int
-	stop    chan struct{} // of the round's clients
-	works   []workload
-	clients sync.WaitGroup
+	round     int
+	stop      chan struct{} // of the round's clients
+	workloads []workload
+	clients   sync.WaitGroup
 
 	kinds, outcomes, faults tally
 	undecided               int
@@ -69,22 +69,22 @@ type trial struct {
 
 // workload is something that clients do, and the check of their replies.
 type workload struct {
-	name  string
-	each  int                                    // clients on every node
-	open  func(tr *trial, h *history, c *client) // called before all others; may be nil
-	run   func(tr *trial, h *history, c *client) // called until the round is over
-	final func(tr *trial, h *history, c *client) // called when all faults have ended; may be nil
-	check func(ops []op) []string                // returns descriptions of results that cannot have happened
+	name           string
+	clientsPerNode int                                      // clients on every node
+	open           func(tr *harness, h *history, c *client) // called before all others; may be nil
+	run            func(tr *harness, h *history, c *client) // called until the round is over
+	final          func(tr *harness, h *history, c *client) // called when all faults have ended; may be nil
+	check          func(ops []op) []string                  // returns descriptions of results that cannot have happened
 }
 
 func workloads() []workload {
-	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(), etcdWatches(), etcdLocks()} // followers notes where the round begins
+	return []workload{followers(), counters(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(), etcdWatches(), etcdLocks()} // followers records where the round begins
 }
 
-func (tr *trial) now() time.Duration { return time.Since(tr.began) }
+func (tr *harness) now() time.Duration { return time.Since(tr.began) }
 
 // key names a key of this round.
-func (tr *trial) key(name string, numbers ...int) string {
+func (tr *harness) key(name string, numbers ...int) string {
 	text := "r" + strconv.Itoa(tr.round) + ":" + name
 	if *sharded {
 		text = movingTag + text
@@ -95,7 +95,7 @@ func (tr *trial) key(name string, numbers ...int) string {
 	return text
 }
 
-func (tr *trial) running() bool {
+func (tr *harness) running() bool {
 	select {
 	case <-tr.stop:
 		return false
@@ -105,7 +105,7 @@ func (tr *trial) running() bool {
 }
 
 // wait paces clients and faults. When the round is over it returns at once.
-func (tr *trial) wait(pause time.Duration) {
+func (tr *harness) wait(pause time.Duration) {
 	select {
 	case <-time.After(pause):
 	case <-tr.stop:
@@ -121,11 +121,11 @@ func TestChaos(t *testing.T) {
 		t.Fatal("a shard cannot be followed: use -shards or -replica")
 	}
 	t.Logf("seed %d", chosen)
-	tr := &trial{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
+	tr := &harness{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
-	tr.works = slices.DeleteFunc(workloads(), func(w workload) bool { return !named(w.name, *work) })
+	tr.workloads = slices.DeleteFunc(workloads(), func(w workload) bool { return !named(w.name, *work) })
 	tr.form()
-	if tr.shards = []*trial{tr}; *sharded {
+	if tr.shards = []*harness{tr}; *sharded {
 		tr.addShard()
 	}
 	if *replicated {
@@ -135,31 +135,31 @@ func TestChaos(t *testing.T) {
 	for end := time.Now().Add(*duration); time.Now().Before(end) && !t.Failed(); tr.round++ {
 		tr.oneRound(min(*roundTime, time.Until(end)), chosen)
 	}
-	verdict := "no violation"
+	summary := "no violation"
 	if t.Failed() {
-		verdict = "FAILED; all is kept in " + tr.dir
+		summary = "FAILED; all is kept in " + tr.dir
 	}
 	t.Logf("seed %d, %s, %d rounds\n%d operations: %s\noutcomes: %s; histories that were not decided: %d\n%d faults: %s\n%s", chosen,
-		tr.now().Round(time.Second), tr.round, tr.kinds.total(), tr.kinds, tr.outcomes, tr.undecided, tr.faults.total(), tr.faults, verdict)
+		tr.now().Round(time.Second), tr.round, tr.kinds.total(), tr.kinds, tr.outcomes, tr.undecided, tr.faults.total(), tr.faults, summary)
 }
 
-// named tells whether a name contains one of the words of a list, or the list is empty.
+// named reports whether a name contains one of the words of a list, or the list is empty.
 func named(name, list string) bool {
 	return list == "" || slices.ContainsFunc(strings.Split(list, ","), func(word string) bool { return strings.Contains(name, word) })
 }
 
 // oneRound lets clients work and faults happen. Then it ends the faults and checks the replies.
-func (tr *trial) oneRound(length time.Duration, seed uint64) {
+func (tr *harness) oneRound(length time.Duration, seed uint64) {
 	tr.stop = make(chan struct{})
-	histories := make([]*history, len(tr.works))
+	histories := make([]*history, len(tr.workloads))
 	id := 0
-	for i, w := range tr.works {
+	for i, w := range tr.workloads {
 		h := &history{}
 		histories[i] = h
 		if w.open != nil {
-			tr.calmly(h, w.open)
+			tr.withSeparateClient(h, w.open)
 		}
-		for range w.each {
+		for range w.clientsPerNode {
 			for _, n := range tr.voters() {
 				c := &client{id: id, node: n, rng: rand.New(rand.NewPCG(seed, uint64(tr.round<<16+id)))}
 				id++
@@ -180,27 +180,27 @@ func (tr *trial) oneRound(length time.Duration, seed uint64) {
 	}
 	close(tr.stop)
 	tr.clients.Wait()
-	tr.rest(histories)
-	tr.judge(histories)
+	tr.finishRound(histories)
+	tr.check(histories)
 }
 
-// calmly calls a function with a client that does not belong to the round.
-func (tr *trial) calmly(h *history, ask func(*trial, *history, *client)) {
+// withSeparateClient calls a function with a client that does not belong to the round.
+func (tr *harness) withSeparateClient(h *history, ask func(*harness, *history, *client)) {
 	c := &client{id: -1, node: tr.rig.Nodes[0]}
 	defer c.close()
 	ask(tr, h, c)
 }
 
-// rest sends the last requests and compares the nodes.
-func (tr *trial) rest(histories []*history) {
+// finishRound sends the last requests and compares the nodes.
+func (tr *harness) finishRound(histories []*history) {
 	if tr.Failed() {
 		return
 	}
 	var all sync.WaitGroup
-	for i, w := range tr.works {
+	for i, w := range tr.workloads {
 		histories[i].add(op{kind: calm, begin: tr.now(), end: tr.now()})
 		if w.final != nil {
-			all.Go(func() { tr.calmly(histories[i], w.final) })
+			all.Go(func() { tr.withSeparateClient(histories[i], w.final) })
 		}
 	}
 	all.Wait()
@@ -211,9 +211,9 @@ func (tr *trial) rest(histories []*history) {
 	}
 }
 
-// judge checks the replies and counts them. It keeps the history if something is wrong.
-func (tr *trial) judge(histories []*history) {
-	for i, w := range tr.works {
+// check checks the replies and counts them. It keeps the history if something is wrong.
+func (tr *harness) check(histories []*history) {
+	for i, w := range tr.workloads {
 		for _, o := range histories[i].ops {
 			if o.kind != calm {
 				tr.kinds[o.kind]++
@@ -234,7 +234,7 @@ func (tr *trial) judge(histories []*history) {
 	if !tr.Failed() {
 		return
 	}
-	for i, w := range tr.works {
+	for i, w := range tr.workloads {
 		if err := histories[i].keep(tr.dir, w.name); err != nil {
 			tr.Error(err)
 		}
@@ -246,15 +246,15 @@ func (tr *trial) judge(histories []*history) {
 
 // clip shortens a long text for the screen. The whole history is in a file.
 func clip(text string) string {
-	const most = 6000
-	if len(text) > most {
-		return text[:most] + "\n..."
+	const limit = 6000
+	if len(text) > limit {
+		return text[:limit] + "\n..."
 	}
 	return text
 }
 
 // form starts three nodes, in namespaces and on disks of their own if possible, and prepares a fourth.
-func (tr *trial) form() {
+func (tr *harness) form() {
 	tr.Helper()
 	tr.makeFolder()
 	options := []string{"--write-timeout", "5000", "--protected-mode", "no", "--history-max-age", "60s"}
@@ -266,7 +266,7 @@ func (tr *trial) form() {
 		tr.Fatal(err)
 	}
 	tr.rig = rig
-	rig.Patience = startMax
+	rig.Timeout = startMax
 	nodes := groups() * (voters + 1)
 	if *replicated {
 		nodes += voters + 1
@@ -280,10 +280,10 @@ func (tr *trial) form() {
 	tr.startGroup()
 }
 
-func (tr *trial) startGroup() {
+func (tr *harness) startGroup() {
 	rig := tr.rig
 	for i := range voters + 1 {
-		if err := tr.addPlace(tr.base + i); err != nil {
+		if err := tr.addNodeSite(tr.base + i); err != nil {
 			tr.Fatal(err)
 		}
 	}
@@ -304,7 +304,7 @@ func (tr *trial) startGroup() {
 }
 
 // makeFolder makes the folder for all files, which is kept if something is wrong.
-func (tr *trial) makeFolder() {
+func (tr *harness) makeFolder() {
 	err := os.MkdirAll(cmp.Or(*folder, os.TempDir()), 0o755)
 	if err == nil {
 		tr.dir, err = os.MkdirTemp(*folder, "redoubt-chaos-")
@@ -322,8 +322,8 @@ func (tr *trial) makeFolder() {
 	})
 }
 
-// addPlace prepares a node: its clock, its log, its network.
-func (tr *trial) addPlace(i int) error {
+// addNodeSite prepares a node: its clock, its log, its network.
+func (tr *harness) addNodeSite(i int) error {
 	n, err := tr.rig.Add()
 	if err != nil {
 		return err
@@ -350,7 +350,7 @@ func (tr *trial) addPlace(i int) error {
 }
 
 // makeDisks mounts one for each node.
-func (tr *trial) makeDisks() {
+func (tr *harness) makeDisks() {
 	for i, n := range tr.rig.Nodes {
 		d, err := newDisk(filepath.Join(tr.dir, n.Name+".disk"), filepath.Join(tr.dir, n.Name+".mount"))
 		if err != nil {
@@ -368,11 +368,11 @@ func (tr *trial) makeDisks() {
 }
 
 // settle waits until three nodes vote, and clients of all nodes get answers.
-func (tr *trial) settle() {
+func (tr *harness) settle() {
 	if tr.Failed() {
 		return
 	}
-	if err := (&lane{trial: tr}).removeExtra(); err != nil {
+	if err := (&lane{harness: tr}).removeExtra(); err != nil {
 		tr.Error(err)
 	}
 	if err := tr.rig.AwaitVoters(voters); err != nil {
@@ -390,10 +390,10 @@ func (tr *trial) settle() {
 }
 
 // until polls, since processes learn of each other at no particular moment.
-func (tr *trial) until(most time.Duration, holds func() error) error {
+func (tr *harness) until(limit time.Duration, holds func() error) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(most); ; <-tick.C {
+	for end := time.Now().Add(limit); ; <-tick.C {
 		err := holds()
 		if err == nil || time.Now().After(end) {
 			return err

@@ -8,13 +8,12 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// These tests check the checks: with histories that must not happen, written as a client would have seen them.
+// These tests check the checkers, with histories that must not happen, written as a client would have seen them.
 
-// told is one line of such a history: begin and end in milliseconds, client, command, = and the reply as redis-cli shows
-// it, or ? for none, or ! for a refusal, or APPLIED. Replies of several elements stand in brackets.
+// parseHistory parses such a history. Each line has the begin and end in milliseconds, the client, the command, and then = and the reply as redis-cli shows it, or ? for none, or ! for a refusal, or APPLIED. Replies of several elements are in brackets.
 //
 //	0 5 1 INCR counter = 1
-func told(t *testing.T, text string) (ops []op) {
+func parseHistory(t *testing.T, text string) (ops []op) {
 	t.Helper()
 	for line := range strings.Lines(text) {
 		if strings.TrimSpace(line) == "" {
@@ -271,7 +270,7 @@ func TestCheckers(t *testing.T) {
 			2000 2000 0 CALM = OK
 			48001 48005 1 MGET lease:7:0 lease:7:1 = [1 1]`, "though nobody keeps"},
 	} {
-		got := strings.Join(test.check(told(t, test.history)), "\n")
+		got := strings.Join(test.check(parseHistory(t, test.history)), "\n")
 		if !strings.Contains(got, test.want) || test.want == "" && got != "" {
 			t.Errorf("%s: said %q, want %q", test.name, got, test.want)
 		}
@@ -285,7 +284,7 @@ const lease = `
 
 func TestBankChecker(t *testing.T) {
 	audit := func(last string) []op {
-		ops := told(t, "0 5 1 MGET = [100 100 100 100 100 "+last+"]")
+		ops := parseHistory(t, "0 5 1 MGET = [100 100 100 100 100 "+last+"]")
 		ops[0].kind = kindAudit
 		return ops
 	}

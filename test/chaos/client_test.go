@@ -49,7 +49,7 @@ func (c *client) do(commands ...[]string) (wire.Reply, outcome) {
 			commands = append([][]string{c.first}, commands...)
 		}
 	}
-	c.conn.Deadline(time.Now().Add(c.patience()))
+	c.conn.Deadline(time.Now().Add(c.replyTimeout()))
 	for _, args := range commands {
 		c.conn.Append(args...)
 	}

@@ -27,8 +27,8 @@ func clockFaults() []fault {
 	}
 }
 
-// byHowMuch is from a second to a month, ahead or behind.
-func (l *lane) byHowMuch() time.Duration {
+// randomSkew is from a second to a month, ahead or behind.
+func (l *lane) randomSkew() time.Duration {
 	sizes := []time.Duration{time.Second, 10 * time.Second, 5 * time.Minute, time.Hour, 24 * time.Hour, 30 * 24 * time.Hour}
 	by := sizes[l.rng.IntN(len(sizes))]
 	if l.rng.IntN(2) == 0 {
@@ -40,26 +40,26 @@ func (l *lane) byHowMuch() time.Duration {
 func (l *lane) jump() error {
 	c := l.clocks[l.index(l.any())]
 	defer c.set(0)
-	if err := c.set(l.byHowMuch()); err != nil {
+	if err := c.set(l.randomSkew()); err != nil {
 		return err
 	}
-	l.some(4 * l.faultMax)
+	l.sleepUpTo(4 * l.faultMax)
 	return nil
 }
 
 func (l *lane) strobe() error {
 	c := l.clocks[l.index(l.any())]
 	defer c.set(0)
-	by := l.byHowMuch()
+	by := l.randomSkew()
 	for range 5 + l.rng.IntN(60) {
 		if err := c.set(by); err != nil {
 			return err
 		}
-		l.some(100 * time.Millisecond)
+		l.sleepUpTo(100 * time.Millisecond)
 		if err := c.set(-by); err != nil {
 			return err
 		}
-		l.some(100 * time.Millisecond)
+		l.sleepUpTo(100 * time.Millisecond)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ const (
 // numbers. At the end the counter is at least the number of answered requests, and at most that plus the unknown ones. Stale reads see old values in
 // order.
 func counters() workload {
-	return workload{name: "counters", each: 3, run: count, final: countLast, check: checkCounters}
+	return workload{name: "counters", clientsPerNode: 3, run: count, final: countLast, check: checkCounters}
 }
 
 const (
@@ -26,7 +26,7 @@ const (
 	kindStale = "GET stale"
 )
 
-func count(tr *trial, h *history, c *client) {
+func count(tr *harness, h *history, c *client) {
 	if c.id%3 == 0 {
 		c.first = []string{"READONLY"}
 	}
@@ -48,7 +48,7 @@ func count(tr *trial, h *history, c *client) {
 }
 
 // compareAndSet reads revision and value, and sets the next value if no other client has written meanwhile.
-func (tr *trial) compareAndSet(h *history, c *client, key string) {
+func (tr *harness) compareAndSet(h *history, c *client, key string) {
 	r, result := c.do([]string{"REVISION", "KEY", key})
 	if result != done {
 		tr.wait(20 * time.Millisecond)
@@ -66,10 +66,10 @@ func (tr *trial) compareAndSet(h *history, c *client, key string) {
 	}
 }
 
-func countLast(tr *trial, h *history, c *client) {
+func countLast(tr *harness, h *history, c *client) {
 	for k := range counterKeys {
-		tr.insist(h, c, calm+" GET", []string{"GET", tr.key("counter", k)})
-		tr.insist(h, c, calm+" GET", []string{"GET", tr.key("ifrev", k)})
+		tr.retryUntilAnswered(h, c, calm+" GET", []string{"GET", tr.key("counter", k)})
+		tr.retryUntilAnswered(h, c, calm+" GET", []string{"GET", tr.key("ifrev", k)})
 	}
 }
 
@@ -150,8 +150,8 @@ func (k counter) check() (wrong []string) {
 		}
 	}
 	for _, x := range slices.Concat(k.acked, k.reads, k.stale) {
-		if most := begunBefore(k.begins, x.end); x.value > int64(most) {
-			say("it was %d when only %d were asked for: %s", x.value, most, x.op)
+		if limit := begunBefore(k.begins, x.end); x.value > int64(limit) {
+			say("it was %d when only %d were asked for: %s", x.value, limit, x.op)
 		}
 	}
 	k.checkReads(say)
@@ -173,18 +173,18 @@ func (k counter) checkReads(say func(string, ...any)) {
 	byEnd := slices.SortedFunc(slices.Values(k.acked), func(a, b counted) int { return int(a.end - b.end) })
 	reads := slices.Clone(k.reads)
 	slices.SortFunc(reads, func(a, b counted) int { return int(a.begin - b.begin) })
-	var most counted
+	var limit counted
 	for _, x := range reads {
 		for len(byEnd) > 0 && byEnd[0].end < x.begin {
-			if byEnd[0].value > most.value {
-				most = byEnd[0]
+			if byEnd[0].value > limit.value {
+				limit = byEnd[0]
 			}
 			byEnd = byEnd[1:]
 		}
-		if x.value < most.value {
-			say("%d was read after %d had been answered:\n%s\n%s", x.value, most.value, most.op, x.op)
+		if x.value < limit.value {
+			say("%d was read after %d had been answered:\n%s\n%s", x.value, limit.value, limit.op, x.op)
 		}
-		if n := len(k.acked) - len(byEnd) + begunBefore(k.applied, x.begin-1); x.value >= most.value && x.value < int64(n) {
+		if n := len(k.acked) - len(byEnd) + begunBefore(k.applied, x.begin-1); x.value >= limit.value && x.value < int64(n) {
 			say("%d was read after %d writes had been applied: %s", x.value, n, x.op)
 		}
 	}

@@ -36,7 +36,7 @@ func (l *lane) powerLoss(nodes ...*cluster.Node) error {
 			return err
 		}
 	}
-	l.some(l.faultMax)
+	l.sleepUpTo(l.faultMax)
 	return startAll(nodes)
 }
 
@@ -63,7 +63,7 @@ func (l *lane) stick(n *cluster.Node) error {
 	if err := d.freeze(); err != nil {
 		return err
 	}
-	l.some(3 * l.faultMax)
+	l.sleepUpTo(3 * l.faultMax)
 	return d.thaw()
 }
 
@@ -74,7 +74,7 @@ func (l *lane) fillDisk(n *cluster.Node) error {
 	if err != nil {
 		return err
 	}
-	l.some(3 * l.faultMax)
+	l.sleepUpTo(3 * l.faultMax)
 	if err := d.empty(); err != nil {
 		return err
 	}

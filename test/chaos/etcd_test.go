@@ -19,7 +19,7 @@ import (
 // etcdClient speaks etcd's API to one node at a time.
 type etcdClient struct {
 	*client
-	tr   *trial
+	tr   *harness
 	h    *history
 	link *grpc.ClientConn
 }
@@ -70,7 +70,7 @@ const (
 
 // etcdWatches has clients of both protocols write one key, and watches follow it from node to node. The key's version numbers its events.
 func etcdWatches() workload {
-	return workload{name: "etcd watches", each: 2, check: checkEtcdWatches, run: func(tr *trial, h *history, c *client) {
+	return workload{name: "etcd watches", clientsPerNode: 2, check: checkEtcdWatches, run: func(tr *harness, h *history, c *client) {
 		e := &etcdClient{client: c, tr: tr, h: h}
 		defer e.move()
 		if c.id%2 == 0 {
@@ -108,15 +108,15 @@ func sighting(kv *mvccpb.KeyValue) []string {
 // watch lists and follows as Kubernetes does. When the round is over, it must still reach the newest revision.
 func (e *etcdClient) watch(key []byte) {
 	var at, goal int64
-	for late := time.Now().Add(startMax); !e.tr.Failed() && (goal == 0 || at < goal); e.move() {
+	for deadline := time.Now().Add(startMax); !e.tr.Failed() && (goal == 0 || at < goal); e.move() {
 		switch {
 		case e.tr.running():
-			late = time.Now().Add(startMax)
+			deadline = time.Now().Add(startMax)
 		case goal == 0:
 			r, _ := e.do([]string{"REVISION"})
 			goal = r.Int
 		}
-		if time.Now().After(late) {
+		if time.Now().After(deadline) {
 			e.tr.Errorf("a watch stays at revision %d of %d", at, goal)
 		}
 		if at == 0 {
@@ -165,8 +165,8 @@ func (e *etcdClient) follow(key []byte, at, goal int64) int64 {
 
 // checkEtcdWatches: each watch sees one version after the other, all see the same, and no acknowledged Put lies between two events or behind the last.
 func checkEtcdWatches(ops []op) (wrong []string) {
-	type place struct{ version, rev int64 }
-	last, versions, values := map[int]place{}, map[int64][]string{}, map[int64]string{}
+	type position struct{ version, rev int64 }
+	last, versions, values := map[int]position{}, map[int64][]string{}, map[int64]string{}
 	var puts []int64
 	for _, o := range ops {
 		if o.kind == etcdPut && o.ok() {
@@ -178,7 +178,7 @@ func checkEtcdWatches(ops []op) (wrong []string) {
 		if !o.ok() || o.kind != etcdEvent && o.kind != etcdList {
 			continue
 		}
-		before, now := last[o.client], place{wholeNumber(o.args[0]), wholeNumber(o.args[1])}
+		before, now := last[o.client], position{wholeNumber(o.args[0]), wholeNumber(o.args[1])}
 		next, _ := slices.BinarySearch(puts, before.rev+1)
 		switch other := versions[now.version]; {
 		case o.kind == etcdEvent && (now.version != before.version+1 || now.rev <= before.rev):
@@ -209,7 +209,7 @@ func wholeNumber(text string) int64 {
 // etcdLocks has clients take a lock as etcd's libraries do: each puts a key on a lease, and the oldest key holds it. A holder writes a few times, on
 // the condition that its key is still there. Some never unlock.
 func etcdLocks() workload {
-	return workload{name: "etcd locks", each: 1, check: checkEtcdLocks, run: func(tr *trial, h *history, c *client) {
+	return workload{name: "etcd locks", clientsPerNode: 1, check: checkEtcdLocks, run: func(tr *harness, h *history, c *client) {
 		e := &etcdClient{client: c, tr: tr, h: h}
 		defer e.move()
 		for tr.running() {

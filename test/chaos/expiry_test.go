@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	expiryMin   = 300 * time.Millisecond
-	expiryStep  = 250 * time.Millisecond
-	expirySteps = 8
-	expiryPoll  = 40 * time.Millisecond
-	earlyMax    = 100 * time.Millisecond
-	lateMax     = 15 * time.Second // added to the time that log time may lose without a leader
+	expiryMin      = 300 * time.Millisecond
+	expiryStep     = 250 * time.Millisecond
+	expirySteps    = 8
+	expiryPoll     = 40 * time.Millisecond
+	earlyMax       = 100 * time.Millisecond
+	expiryDelayMax = 15 * time.Second // added to the time that log time may lose without a leader
 )
 
 // Expiry sets keys with a time to live and asks all nodes for them: none is gone early, and none comes back.
 func expiry() workload {
-	return workload{name: "expiry", each: 2, run: expire, check: checkExpiry}
+	return workload{name: "expiry", clientsPerNode: 2, run: expire, check: checkExpiry}
 }
 
 // readers are clients of all nodes whose requests count as those of one client.
-func (tr *trial) readers(c *client) []*client {
+func (tr *harness) readers(c *client) []*client {
 	var list []*client
 	for _, n := range tr.voters() {
 		list = append(list, &client{id: c.id, node: n})
@@ -37,7 +37,7 @@ func closeAll(list []*client) {
 	}
 }
 
-func expire(tr *trial, h *history, c *client) {
+func expire(tr *harness, h *history, c *client) {
 	others := tr.readers(c)
 	defer closeAll(others)
 	for n := 0; tr.running(); n++ {
@@ -94,7 +94,7 @@ func checkDeadline(ops []op) (wrong []string) {
 			gone = &ops[i]
 		case gone != nil:
 			wrong = append(wrong, fmt.Sprintf("it came back:\n%s\n%s\n%s", set, gone, o))
-		case o.begin > set.end+ttl+lateMax:
+		case o.begin > set.end+ttl+expiryDelayMax:
 			wrong = append(wrong, fmt.Sprintf("still there %s late:\n%s\n%s", o.begin-set.end-ttl, set, o))
 		}
 	}
@@ -102,4 +102,4 @@ func checkDeadline(ops []op) (wrong []string) {
 }
 
 // voters are the nodes that are members all the time.
-func (tr *trial) voters() []*cluster.Node { return tr.rig.Nodes[:voters] }
+func (tr *harness) voters() []*cluster.Node { return tr.rig.Nodes[:voters] }

@@ -19,9 +19,9 @@ const forwardedMax = 30 * time.Second
 
 const plainVoter = voters - 1
 
-// slotArgs returns the arguments of the node at a place of a sharded run.
-func slotArgs(place int) []string {
-	if place%(voters+1) == plainVoter {
+// slotArgs returns the arguments of the node with an index in a sharded run.
+func slotArgs(index int) []string {
+	if index%(voters+1) == plainVoter {
 		return []string{"--cluster-enabled", "no"}
 	}
 	return []string{"--cluster-enabled", "yes"}
@@ -32,8 +32,8 @@ func forwards(n *cluster.Node) bool {
 	return i >= 0 && n.Args[i+1] == "no"
 }
 
-// patience is how long the client waits for a reply.
-func (c *client) patience() time.Duration {
+// replyTimeout is how long the client waits for a reply.
+func (c *client) replyTimeout() time.Duration {
 	if forwards(c.node) {
 		return forwardedMax + time.Second
 	}
@@ -41,7 +41,7 @@ func (c *client) patience() time.Duration {
 }
 
 // checkForwarded fails if a plain client has waited too long, or was redirected.
-func (tr *trial) checkForwarded(c *client, o op) {
+func (tr *harness) checkForwarded(c *client, o op) {
 	if forwards(c.node) && (o.end-o.begin > forwardedMax || c.moved) {
 		tr.Errorf("a forwarded command took more than %s, or got MOVED: %s", forwardedMax, o)
 	}
@@ -56,10 +56,10 @@ func (l *lane) freezeUpstream() error {
 	}
 	defer conn.Close()
 	incr := func() error {
-		began := time.Now()
-		conn.Deadline(began.Add(forwardedMax))
+		start := time.Now()
+		conn.Deadline(start.Add(forwardedMax))
 		_, _ = conn.Do("INCR", l.tag+"forwarded") // an error is a reply too, and the other lane may close the connection
-		if took := time.Since(began); took >= forwardedMax {
+		if took := time.Since(start); took >= forwardedMax {
 			return fmt.Errorf("a forwarded INCR has no reply after %s", took)
 		}
 		return nil

@@ -55,7 +55,7 @@ func (h *history) add(o op) {
 }
 
 // ask sends commands at once, records the last one's reply, and makes a client wait after a refusal.
-func (tr *trial) ask(h *history, c *client, kind string, commands ...[]string) op {
+func (tr *harness) ask(h *history, c *client, kind string, commands ...[]string) op {
 	tr.awaitClaim(c)
 	o := op{kind: kind, client: c.id, args: commands[0], begin: tr.now()}
 	for _, more := range commands[1:] {
@@ -72,8 +72,8 @@ func (tr *trial) ask(h *history, c *client, kind string, commands ...[]string) o
 	return o
 }
 
-// insist repeats a request until it is answered, for the last requests of a round.
-func (tr *trial) insist(h *history, c *client, kind string, command []string) op {
+// retryUntilAnswered repeats a request until it is answered, for the last requests of a round.
+func (tr *harness) retryUntilAnswered(h *history, c *client, kind string, command []string) op {
 	end := time.Now().Add(startMax)
 	for {
 		o := tr.ask(h, c, kind, command)

@@ -31,21 +31,21 @@ const (
 )
 
 const (
-	longFault = 10 * time.Second // is worth a word
+	longFault = 10 * time.Second // a fault that takes longer is logged
 	seldom    = 3                // faults that take minutes are chosen this many times less often
 )
 
 // lane is a sequence of random faults. The first lane is for faults of nodes, the second for the others: clocks, slow links, disconnected clients.
 // Only a lane's own goroutine uses its random numbers. So a seed chooses the same faults again, though not at the same moments.
 type lane struct {
-	*trial
+	*harness
 	rng    *rand.Rand
 	faults []fault
 }
 
-func (tr *trial) newLanes(seed uint64) (list []*lane) {
-	for i, faults := range [][]fault{slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults()), sideFaults()} {
-		l := &lane{trial: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
+func (tr *harness) newLanes(seed uint64) (list []*lane) {
+	for i, faults := range [][]fault{slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults()), secondaryFaults()} {
+		l := &lane{harness: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		for _, f := range faults {
 			if tr.has(f.needs) && named(f.name, *only) {
 				l.faults = append(l.faults, f)
@@ -56,7 +56,7 @@ func (tr *trial) newLanes(seed uint64) (list []*lane) {
 	return list
 }
 
-func (tr *trial) has(n needs) bool {
+func (tr *harness) has(n needs) bool {
 	switch n {
 	case cuts:
 		return tr.net != nil
@@ -73,7 +73,7 @@ func (tr *trial) has(n needs) bool {
 }
 
 // disturb makes faults happen in both lanes for some time.
-func (tr *trial) disturb(length time.Duration) {
+func (tr *harness) disturb(length time.Duration) {
 	end := time.Now().Add(length)
 	var lanes sync.WaitGroup
 	var mu sync.Mutex
@@ -83,10 +83,10 @@ func (tr *trial) disturb(length time.Duration) {
 		}
 		lanes.Go(func() {
 			for time.Now().Before(end) && !tr.Failed() {
-				l.some(2 * *interval)
+				l.sleepUpTo(2 * *interval)
 				f := l.choose()
 				if len(tr.shards) > 1 {
-					l.trial = tr.shards[l.rng.IntN(len(tr.shards))]
+					l.harness = tr.shards[l.rng.IntN(len(tr.shards))]
 				}
 				begin := tr.now()
 				tr.Logf("%8.3f s: %s", begin.Seconds(), f.name)
@@ -120,7 +120,7 @@ func (l *lane) choose() fault {
 }
 
 // checkAlive checks that no process has ended by itself. One whose disk was full may end during the fault or right after it.
-func (l *lane) checkAlive(behind string) {
+func (l *lane) checkAlive(after string) {
 	for _, n := range l.rig.Running() {
 		select {
 		case <-n.Srv.Done():
@@ -128,19 +128,19 @@ func (l *lane) checkAlive(behind string) {
 				l.Logf("          %s ended: %s", n.Name, end)
 				n.Kill()
 				if err := n.Start(); err != nil {
-					l.Errorf("behind %q: %v", behind, err)
+					l.Errorf("behind %q: %v", after, err)
 				}
 				continue
 			}
-			l.Errorf("%s ended by itself behind %q:\n%s", n.Name, behind, n.Srv.Tail())
+			l.Errorf("%s ended by itself behind %q:\n%s", n.Name, after, n.Srv.Tail())
 			n.Srv = nil
 		default:
 		}
 	}
 }
 
-// some waits for a random time up to most.
-func (l *lane) some(most time.Duration) { l.wait(time.Duration(l.rng.Int64N(int64(most)))) }
+// sleepUpTo waits for a random time up to limit.
+func (l *lane) sleepUpTo(limit time.Duration) { l.wait(time.Duration(l.rng.Int64N(int64(limit)))) }
 
 // leader returns the node that leads, or any node if that is not clear.
 func (l *lane) leader() *cluster.Node {
@@ -155,7 +155,7 @@ func (l *lane) leader() *cluster.Node {
 
 func (l *lane) any() *cluster.Node { return l.rig.Nodes[l.rng.IntN(voters)] }
 
-// two are nodes beside each other.
+// two returns two adjacent nodes.
 func (l *lane) two() []*cluster.Node {
 	i := l.rng.IntN(voters)
 	return []*cluster.Node{l.rig.Nodes[i], l.rig.Nodes[(i+1)%voters]}

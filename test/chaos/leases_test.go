@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	leaseMin   = 800 * time.Millisecond
-	leaseStep  = 200 * time.Millisecond
-	leaseSteps = 5
-	leasePoll  = 60 * time.Millisecond
-	leaseLate  = 45 * time.Second // after this time a lease without a KEEPALIVE has ended on a working group; new leaders extend it
+	leaseMin       = 800 * time.Millisecond
+	leaseStep      = 200 * time.Millisecond
+	leaseSteps     = 5
+	leasePoll      = 60 * time.Millisecond
+	leaseExpiryMax = 45 * time.Second // after this time a lease without a KEEPALIVE has ended on a working group; new leaders extend it
 )
 
 // Leases are kept alive for a while, and then revoked or left alone. Meanwhile all nodes are asked for the two keys of each. The keys are both there
 // or both gone. They are there while the lease is kept alive, and then vanish.
 func leases() workload {
-	return workload{name: "leases", each: 1, run: holdLeases, final: leasesLast, check: checkLeases}
+	return workload{name: "leases", clientsPerNode: 1, run: holdLeases, final: leasesLast, check: checkLeases}
 }
 
-func holdLeases(tr *trial, h *history, c *client) {
+func holdLeases(tr *harness, h *history, c *client) {
 	others := tr.readers(c)
 	defer closeAll(others)
 	for n := 0; tr.running(); n++ {
@@ -51,7 +51,7 @@ func holdLeases(tr *trial, h *history, c *client) {
 
 // holding is a lease with the readers of its keys.
 type holding struct {
-	tr      *trial
+	tr      *harness
 	h       *history
 	others  []*client
 	command []string
@@ -67,13 +67,13 @@ func (l *holding) look(d time.Duration) {
 }
 
 // leasesLast looks at all keys until they are gone, or have been there for too long.
-func leasesLast(tr *trial, h *history, c *client) {
-	end := tr.now() + leaseLate + 2*(leaseMin+leaseSteps*leaseStep)
+func leasesLast(tr *harness, h *history, c *client) {
+	end := tr.now() + leaseExpiryMax + 2*(leaseMin+leaseSteps*leaseStep)
 	for _, o := range h.ops { // only this function still adds to it
 		if o.kind != "LEASE ATTACH" || !o.ok() {
 			continue
 		}
-		for present(tr.insist(h, c, "MGET", append([]string{"MGET"}, o.args[3:]...))) > 0 && tr.now() < end {
+		for present(tr.retryUntilAnswered(h, c, "MGET", append([]string{"MGET"}, o.args[3:]...))) > 0 && tr.now() < end {
 			<-time.After(leasePoll)
 		}
 	}
@@ -114,7 +114,7 @@ type leaseHistory struct {
 	ttl    time.Duration
 	given  []op // GRANT and KEEPALIVE, those of unknown outcome too
 	revoke *op
-	seen   []op // MGETs behind ATTACH, and KEEPALIVEs that found no lease
+	seen   []op // MGETs after ATTACH, and KEEPALIVEs that found no lease
 }
 
 // readLease is not ok if the keys may not have been attached.
@@ -169,7 +169,7 @@ func (l leaseHistory) check(quiet time.Duration, ended bool) (wrong []string) {
 			say("the keys came back:\n%s\n%s", gone, o)
 		case n == 2 && l.revoke != nil && l.revoke.ok() && o.begin > l.revoke.end:
 			say("the keys are there after the lease was revoked:\n%s\n%s", l.revoke, o)
-		case n == 2 && ended && o.begin > max(perhaps, quiet)+l.ttl+leaseLate:
+		case n == 2 && ended && o.begin > max(perhaps, quiet)+l.ttl+leaseExpiryMax:
 			say("the keys are there though nobody keeps the lease of %s alive:\n%s\n%s", l.ttl, sure, o)
 		case n == 0 && o.end < deadline-earlyMax && (l.revoke == nil || l.revoke.begin > o.end):
 			say("the keys of a lease of %s are gone %s early:\n%s\n%s", l.ttl, deadline-o.end, sure, o)

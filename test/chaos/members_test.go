@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	awayValue  = 1 << 20
-	awayWrites = 90 // more than the log keeps for members that are away
-	awayBeside = 3  // connections that write them
+	awayValue       = 1 << 20
+	awayWrites      = 90 // more than the log keeps for members that are away
+	awayConnections = 3  // connections that write them
 )
 
 func memberFaults() []fault {
@@ -25,7 +25,7 @@ func memberFaults() []fault {
 		{"replace a member", nothing, (*lane).replace},
 		{"a snapshot is needed", minutes, (*lane).away},
 		{"a snapshot overtakes a write", minutesAndCuts, (*lane).overtakeWrite},
-		{"the leader is cut off and told to remove the others", cuts, (*lane).mutiny},
+		{"the leader is cut off and told to remove the others", cuts, (*lane).removeQuorumWhileIsolated},
 	}
 }
 
@@ -90,7 +90,7 @@ func (l *lane) replace() error {
 	if err := l.remove(n, l.voters()); err != nil {
 		return err
 	}
-	l.some(l.faultMax)
+	l.sleepUpTo(l.faultMax)
 	if err := l.join(n, by); err != nil {
 		return err
 	}
@@ -105,10 +105,10 @@ func (l *lane) members() int {
 	return voters
 }
 
-// away keeps a node away until the log has been cut behind it, and kills it while it is caught up.
+// away keeps a node down until the log has been truncated past it, and kills it while it catches up.
 func (l *lane) away() error {
 	if l.source != nil { // its log is filled by writes of clients, which a replica group refuses
-		l = &lane{trial: l.source, rng: l.rng}
+		l = &lane{harness: l.source, rng: l.rng}
 	}
 	n := l.any()
 	n.Kill()
@@ -119,7 +119,7 @@ func (l *lane) away() error {
 		if err := n.Launch(); err != nil {
 			return err
 		}
-		l.some(l.faultMax)
+		l.sleepUpTo(l.faultMax)
 		n.Kill()
 	}
 	return n.Start()
@@ -146,12 +146,10 @@ func (l *lane) truncateLog(n *cluster.Node) error {
 	})
 }
 
-// overtakeWrite sends a small or a large write to a node that hears nothing until it needs a snapshot.
-// That is how a client gets -APPLIED, and then the write must be there. It uses the fourth node, where
-// the write does not have to wait for a batch of other clients.
+// overtakeWrite sends a small or a large write to a node that receives nothing until it needs a snapshot. That is how a client gets -APPLIED, and then the write must be there. It uses the fourth node, where the write does not have to wait for a batch of other clients.
 func (l *lane) overtakeWrite() error {
 	if l.source != nil {
-		l = &lane{trial: l.source, rng: l.rng}
+		l = &lane{harness: l.source, rng: l.rng}
 	}
 	n := l.rig.Nodes[voters]
 	if n.Srv == nil {
@@ -197,7 +195,7 @@ func (l *lane) applied(n *cluster.Node) int {
 
 func (l *lane) fill(n *cluster.Node) error {
 	value := strings.Repeat("x", awayValue)
-	failed := make([]error, awayBeside)
+	failed := make([]error, awayConnections)
 	var all sync.WaitGroup
 	for i := range failed {
 		all.Go(func() {
@@ -207,7 +205,7 @@ func (l *lane) fill(n *cluster.Node) error {
 				return
 			}
 			defer c.Close()
-			for range awayWrites / awayBeside {
+			for range awayWrites / awayConnections {
 				c.Deadline(time.Now().Add(replyMax))
 				if _, failed[i] = c.Do("SET", l.tag+"away", value); failed[i] != nil {
 					return
@@ -220,8 +218,8 @@ func (l *lane) fill(n *cluster.Node) error {
 	return errors.Join(failed...)
 }
 
-// mutiny cuts the leader off and tells it to remove the others, which must fail.
-func (l *lane) mutiny() error {
+// removeQuorumWhileIsolated cuts the leader off and tells it to remove the others, which must fail.
+func (l *lane) removeQuorumWhileIsolated() error {
 	n := l.leader()
 	defer l.net.heal()
 	if err := l.cutOff(true, true, n); err != nil {

@@ -23,10 +23,10 @@ const (
 // Objects are strings, hashes, sets, sorted sets and lists that all clients write and read. porcupine checks that each key is linearizable with the
 // semantics of Redis.
 func objects() workload {
-	return workload{name: "objects", each: 4, run: handle, check: checkObjects}
+	return workload{name: "objects", clientsPerNode: 4, run: handle, check: checkObjects}
 }
 
-func handle(tr *trial, h *history, c *client) {
+func handle(tr *harness, h *history, c *client) {
 	kinds := []string{"string", "hash", "set", "zset", "list"}
 	for n := c.id; tr.running(); n++ {
 		kind := kinds[n%len(kinds)]

@@ -40,7 +40,7 @@ func (l *lane) kill(nodes ...*cluster.Node) error {
 	for _, n := range nodes {
 		n.Kill()
 	}
-	l.some(l.faultMax)
+	l.sleepUpTo(l.faultMax)
 	return startAll(nodes)
 }
 
@@ -52,7 +52,7 @@ func (l *lane) crashLoop() error {
 		if err := n.Launch(); err != nil {
 			return err
 		}
-		l.some(time.Second)
+		l.sleepUpTo(time.Second)
 	}
 	n.Kill()
 	return n.Start()
@@ -62,7 +62,7 @@ func (l *lane) pause(nodes ...*cluster.Node) error {
 	for _, n := range nodes {
 		n.Pause()
 	}
-	l.some(2 * l.faultMax)
+	l.sleepUpTo(2 * l.faultMax)
 	for _, n := range nodes {
 		n.Resume()
 	}
@@ -74,7 +74,7 @@ func (l *lane) restart(n *cluster.Node) error {
 	if err := n.Stop(startMax); err != nil && !endedByDisk(srv.Tail()) {
 		return fmt.Errorf("%s: SIGTERM: %w", n.Name, err)
 	}
-	l.some(l.faultMax)
+	l.sleepUpTo(l.faultMax)
 	return n.Start()
 }
 

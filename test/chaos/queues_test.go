@@ -16,12 +16,12 @@ const (
 // Queues are lists to which clients push elements on one node, each once, and from which clients pop on another, some of them blocked. Each element
 // is popped by one client, or is there at the end. The first list is a queue, in order. The other two are heaps, and elements move between them.
 func queues() workload {
-	return workload{name: "queues", each: 3, run: pushAndPop, final: queuesLast, check: checkQueues}
+	return workload{name: "queues", clientsPerNode: 3, run: pushAndPop, final: queuesLast, check: checkQueues}
 }
 
 const kindLeft = calm + " LRANGE"
 
-func pushAndPop(tr *trial, h *history, c *client) {
+func pushAndPop(tr *harness, h *history, c *client) {
 	fifo, a, b := tr.key("fifo", 0), tr.key("heap", 0), tr.key("heap", 1)
 	for n := 0; tr.running(); n++ {
 		element := fmt.Sprintf("%d.%d", c.id, n)
@@ -53,9 +53,9 @@ func pushAndPop(tr *trial, h *history, c *client) {
 	}
 }
 
-func queuesLast(tr *trial, h *history, c *client) {
+func queuesLast(tr *harness, h *history, c *client) {
 	for _, key := range []string{tr.key("fifo", 0), tr.key("heap", 0), tr.key("heap", 1)} {
-		tr.insist(h, c, kindLeft, []string{"LRANGE", key, "0", "-1"})
+		tr.retryUntilAnswered(h, c, kindLeft, []string{"LRANGE", key, "0", "-1"})
 	}
 }
 

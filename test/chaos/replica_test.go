@@ -56,7 +56,7 @@ func sourceOptions() []string {
 }
 
 // addReplicaGroup fills the first group until it evicts, and starts the second.
-func (tr *trial) addReplicaGroup() {
+func (tr *harness) addReplicaGroup() {
 	source := tr.rig.Nodes[0]
 	for i := 0; ; i++ {
 		_, err := source.Do("EVAL", "for i=1,1000 do redis.call('SET',ARGV[1]..i,string.rep('x',300),'EX',10000000) end", "0", fmt.Sprint("filler:", i, ":"))
@@ -68,10 +68,10 @@ func (tr *trial) addReplicaGroup() {
 			break
 		}
 	}
-	second := &trial{T: tr.T, dir: filepath.Join(tr.dir, "replica"), net: tr.net, base: voters + 1, faultMax: tr.faultMax, began: tr.began,
+	second := &harness{T: tr.T, dir: filepath.Join(tr.dir, "replica"), net: tr.net, base: voters + 1, faultMax: tr.faultMax, began: tr.began,
 		trap: tr.trap, clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks), source: tr}
 	args := tr.rig.Args[:len(tr.rig.Args)-len(sourceOptions())]
-	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: args, Patience: startMax}
+	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: args, Timeout: startMax}
 	second.startGroup()
 	tr.shards = append(tr.shards, second)
 	if second.shards = tr.shards; second.disks == nil {
@@ -81,12 +81,12 @@ func (tr *trial) addReplicaGroup() {
 		tr.Fatal(err)
 	}
 	// Keys with a deadline may be evicted, leases are not copied, and history is short.
-	tr.works = slices.DeleteFunc(tr.works, func(w workload) bool { return named(w.name, "expiry,leases,etcd,followers") })
-	tr.works = append(tr.works, workload{name: "replica", each: 2, run: useLedger, final: compareReplica, check: checkLedger})
+	tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return named(w.name, "expiry,leases,etcd,followers") })
+	tr.workloads = append(tr.workloads, workload{name: "replica", clientsPerNode: 2, run: useLedger, final: compareReplica, check: checkLedger})
 }
 
 // replicate makes this group follow a member of the source. A new address also ends the pause between two copies.
-func (tr *trial) replicate(from *cluster.Node) error {
+func (tr *harness) replicate(from *cluster.Node) error {
 	asked := 0
 	return tr.until(startMax, func() error {
 		asked++
@@ -104,17 +104,17 @@ func replicaFaults() []fault {
 
 // forceCopy compacts changes that the replica group lacks.
 func (l *lane) forceCopy() error {
-	source, replica := &lane{trial: l.shards[0], rng: l.rng}, l.shards[1]
+	source, replica := &lane{harness: l.shards[0], rng: l.rng}, l.shards[1]
 	nodes := replica.rig.Running()
 	for _, n := range nodes {
 		n.Pause()
 	}
-	l.some(l.faultMax)
-	err := source.compactPast()
+	l.sleepUpTo(l.faultMax)
+	err := source.compactHistory()
 	for _, n := range nodes {
 		n.Resume()
 	}
-	l.some(l.faultMax)
+	l.sleepUpTo(l.faultMax)
 	return errors.Join(err, replica.replicate(source.any()))
 }
 
@@ -124,7 +124,7 @@ func ledgerCall(command, script string) []string {
 		strconv.Itoa(ledgerFields), strconv.Itoa(ledgerMembers), strconv.Itoa(ledgerItems)}
 }
 
-func useLedger(tr *trial, h *history, c *client) {
+func useLedger(tr *harness, h *history, c *client) {
 	kind, call := kindLedgerWrite, ledgerCall("EVAL", ledgerWrite)
 	if c.id/voters%2 == 0 {
 		kind, call = kindLedgerRead, ledgerCall("EVAL_RO", ledgerRead)
@@ -139,7 +139,7 @@ func useLedger(tr *trial, h *history, c *client) {
 }
 
 // compareReplica waits until the replica group has the keys of the source.
-func compareReplica(tr *trial, h *history, _ *client) {
+func compareReplica(tr *harness, h *history, _ *client) {
 	states := map[int64]bool{}
 	for _, o := range h.ops {
 		if o.kind == kindLedgerRead && o.ok() {
@@ -211,7 +211,7 @@ func TestLedgerChecker(t *testing.T) {
 			0 5 1 REPLICA = [(2) (2) (2) (2) (2) (2) (2)]
 			6 7 2 REPLICA = [(1) (1) (1) (1) (1) (1) (1)]`, "went back"},
 	} {
-		if got := strings.Join(checkLedger(told(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
+		if got := strings.Join(checkLedger(parseHistory(t, test.history)), "\n"); !strings.Contains(got, test.want) || test.want == "" && got != "" {
 			t.Errorf("%s: said %q, want %q", test.name, got, test.want)
 		}
 	}

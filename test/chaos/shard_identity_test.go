@@ -16,7 +16,7 @@ import (
 // the group's backup is from when it had them. So a group that serves when it must not shows old
 // values, or acknowledges writes that the cluster never sees.
 
-func (l *lane) otherShard() *trial { return l.shards[1-slices.Index(l.shards, l.trial)] }
+func (l *lane) otherShard() *harness { return l.shards[1-slices.Index(l.shards, l.harness)] }
 
 func inOrder(steps ...func() error) error {
 	for _, step := range steps {
@@ -93,14 +93,14 @@ func (l *lane) wipeShard() error {
 			return err
 		}
 		l.shards[0].unclaimed.Store(nil)
-		l.some(2 * l.faultMax)
+		l.sleepUpTo(2 * l.faultMax)
 		return l.restoreInPlace(file)
 	})
 }
 
 // awaitClaim keeps a client away from a new group until the other shard has claimed its address. That
 // takes a moment, for which the manual promises nothing.
-func (tr *trial) awaitClaim(c *client) {
+func (tr *harness) awaitClaim(c *client) {
 	for tr.unclaimed.Load() == c.node && tr.running() {
 		tr.wait(20 * time.Millisecond)
 	}
@@ -126,7 +126,7 @@ func (l *lane) replaceShard() error {
 				return fmt.Errorf("%s of the replaced group has acknowledged a write", n.Name)
 			}
 		}
-		l.some(2 * l.faultMax)
+		l.sleepUpTo(2 * l.faultMax)
 		for _, n := range old {
 			n.Kill()
 		}

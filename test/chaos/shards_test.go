@@ -31,10 +31,10 @@ func groups() int {
 }
 
 // addShard starts the second group.
-func (tr *trial) addShard() {
-	second := &trial{T: tr.T, dir: filepath.Join(tr.dir, "second"), net: tr.net, base: voters + 1, tag: secondTag, faultMax: tr.faultMax, began: tr.began,
+func (tr *harness) addShard() {
+	second := &harness{T: tr.T, dir: filepath.Join(tr.dir, "second"), net: tr.net, base: voters + 1, tag: secondTag, faultMax: tr.faultMax, began: tr.began,
 		trap: tr.trap, clocks: slices.Clone(tr.clocks), disks: slices.Clone(tr.disks)}
-	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: tr.rig.Args, Patience: startMax}
+	second.rig = &cluster.Rig{Binary: tr.rig.Binary, Dir: second.dir, Args: tr.rig.Args, Timeout: startMax}
 	second.startGroup()
 	tr.shards, tr.tag = append(tr.shards, second), firstTag
 	if second.shards = tr.shards; second.disks == nil {
@@ -52,12 +52,12 @@ func (tr *trial) addShard() {
 	if err := errors.Join(err, second.fetch(secondTag, secondSlot)); err != nil {
 		tr.Fatal(err)
 	}
-	// Shards have neither leases nor etcd's clients, and each has a log of changes of its own.
-	tr.works = slices.DeleteFunc(tr.works, func(w workload) bool { return named(w.name, "leases,etcd,followers") })
+	// Shards have neither leases nor etcd's clients, and each has its own change feed.
+	tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return named(w.name, "leases,etcd,followers") })
 }
 
 // fetch returns when this group serves a slot.
-func (tr *trial) fetch(tag, slot string) error {
+func (tr *harness) fetch(tag, slot string) error {
 	asked := 0
 	return tr.until(startMax, func() error {
 		asked++
@@ -71,7 +71,7 @@ func (tr *trial) fetch(tag, slot string) error {
 }
 
 // keepMoving moves the keys until stop is called, which returns how often they have moved.
-func (tr *trial) keepMoving() (stop func() int) {
+func (tr *harness) keepMoving() (stop func() int) {
 	var ended atomic.Bool
 	moves := make(chan int)
 	go func() {
@@ -92,8 +92,8 @@ func (tr *trial) keepMoving() (stop func() int) {
 	}
 }
 
-// follow has a client go to the shard that MOVED names, and there to the node at its own place.
-func (tr *trial) follow(c *client) {
+// follow sends a client to the shard that MOVED names, to the node with the same index there.
+func (tr *harness) follow(c *client) {
 	for i, g := range tr.shards {
 		if at := slices.Index(g.voters(), c.node); at >= 0 && c.moved {
 			c.close()
@@ -120,7 +120,7 @@ func shardFaults() []fault {
 // leaders returns the leader of each shard.
 func (l *lane) leaders() (list []*cluster.Node) {
 	for _, g := range l.shards {
-		list = append(list, (&lane{trial: g, rng: l.rng}).leader())
+		list = append(list, (&lane{harness: g, rng: l.rng}).leader())
 	}
 	return list
 }
@@ -132,12 +132,12 @@ func (l *lane) cutShards() (err error) {
 			err = errors.Join(err, l.net.cut(from, voters+1+to))
 		}
 	}
-	l.some(3 * l.faultMax)
+	l.sleepUpTo(3 * l.faultMax)
 	return err
 }
 
 // checkErrors fails for errors that docs/guarantees.md and docs/shards.md do not name.
-func (tr *trial) checkErrors(ops []op) {
+func (tr *harness) checkErrors(ops []op) {
 	named := strings.Fields("NOQUORUM LOADING BUSY NOSPACE EXECABORT TIMEOUT APPLIED MOVED TRYAGAIN CLUSTERDOWN")
 	for _, o := range ops {
 		if code, _, _ := strings.Cut(o.reply.Text, " "); *sharded && o.reply.Err() != nil && !slices.Contains(named, code) {

@@ -17,7 +17,7 @@ func stepFaults() (list []fault) {
 		{"Want", "step=want"}, {"Come", "step=come"}, {"a page", "step=rows closing=false"}, {"the closing page", "step=rows closing=true"},
 		{"Give", "step=give"}, {"Take", "step=take"}, {"Learn", "step=learn"}, {"Swept", "step=swept"},
 	} {
-		list = append(list, fault{"kill -9 both leaders behind " + step.name, nothing, func(l *lane) error { return l.killBehind(step.logged) }})
+		list = append(list, fault{"kill -9 both leaders behind " + step.name, nothing, func(l *lane) error { return l.killAfter(step.logged) }})
 	}
 	return list
 }
@@ -41,8 +41,8 @@ func (t *trap) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// killBehind kills the leaders of both shards when any node logs the text.
-func (l *lane) killBehind(text string) error {
+// killAfter kills the leaders of both shards when any node logs the text.
+func (l *lane) killAfter(text string) error {
 	leaders := l.leaders()
 	v := &victims{text: []byte(text), killed: make(chan struct{})}
 	for _, n := range leaders {

@@ -20,19 +20,19 @@ import (
 
 const clientsMax = 40
 
-// said holds the log of a node.
-type said struct {
+// logBuffer holds the log of a node.
+type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (s *said) Write(b []byte) (int, error) {
+func (s *logBuffer) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.Write(b)
 }
 
-func (s *said) count(words string) int {
+func (s *logBuffer) count(words string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return strings.Count(s.text.String(), words)
@@ -41,7 +41,7 @@ func (s *said) count(words string) int {
 // day is three nodes with small limits, whose members show each other certificates.
 type day struct {
 	*rig
-	logs    []*said
+	logs    []*logBuffer
 	metrics []int // ports
 	ids     []*certs.Identity
 	members []string // addresses at which members are named
@@ -51,7 +51,7 @@ func newDay(t *testing.T) *day {
 	ca := certs.NewAuthority(t)
 	d := &day{rig: newRig(t, "--tls-cluster", "yes", "--tls-ca-cert-file", ca.File, "--tls-auth-clients", "yes", "--maxclients", strconv.Itoa(clientsMax), "--ballast-size", "0")}
 	for i := range 3 {
-		n, id, log := d.add(), ca.Issue(t, "127.0.0.1"), &said{}
+		n, id, log := d.add(), ca.Issue(t, "127.0.0.1"), &logBuffer{}
 		secure, err := d.freePort()
 		d.must(err)
 		port, err := process.FreePort()

@@ -41,9 +41,8 @@ func pageProgram(t *testing.T, page string) string {
 	return file
 }
 
-// beside runs a program as it is, and answers two questions about it: "at REVISION" when its copy is as of that revision, and "same HOST:PORT" whether
-// it has what a node has.
-const beside = `
+// programChecker runs a program unchanged, and accepts two commands: "at REVISION" waits until the program's copy has reached that revision, and "same HOST:PORT" compares the copy with a node.
+const programChecker = `
 import redis, sys, threading, time
 program, page = sys.argv.pop(1), {"__name__": "__main__"}
 threading.Thread(target=exec, args=(open(program).read(), page), daemon=True).start()
@@ -77,7 +76,7 @@ func TestProgramOfThePage(t *testing.T) {
 	t.Parallel()
 	python, program := pythonWithRedis(t), pageProgram(t, "revisions.md")
 	r := form(t, 3)
-	write := func(n *Node, from, to int) error { // what some commands answer is an error: that is no change
+	write := func(n *Node, from, to int) error { // some commands fail, and then change nothing
 		conn, err := wire.Dial(n.Addr(), askMax)
 		if err != nil {
 			return err
@@ -88,7 +87,7 @@ func TestProgramOfThePage(t *testing.T) {
 			for _, line := range []string{
 				"SET s# #", "HSET h a # b# x", "HDEL h b#", "RPUSH l #", "LPUSH l x#", "SADD m #", "ZADD z # #", "XADD x * n #", "RENAME h h#", "RENAME h# h",
 				"MOVE m 8", "SELECT 8", "SADD m #", "SWAPDB 8 9", "SELECT 0", "DEL s#", "SETRANGE long #00 #", "APPEND long x", "LPOP l", "XTRIM x MAXLEN 40", "LTRIM l 0 60", "SET t# 1 PX 1", "MSET u 1 v# 2 w 3",
-				"RPUSH big" + strings.Repeat(" #", 150), "LTRIM big 140 -1", // so many go in one change
+				"RPUSH big" + strings.Repeat(" #", 150), "LTRIM big 140 -1", // so many are removed in one change
 			} {
 				conn.Append(strings.Fields(strings.ReplaceAll(line, "#", fmt.Sprint(i)))...)
 				lines++
@@ -104,7 +103,7 @@ func TestProgramOfThePage(t *testing.T) {
 	r.must(err)
 	r.must(write(r.Nodes[0], 0, 20))
 
-	cmd := exec.Command(python, "-c", beside, program, r.Nodes[0].Addr(), r.Nodes[1].Addr(), r.Nodes[2].Addr())
+	cmd := exec.Command(python, "-c", programChecker, program, r.Nodes[0].Addr(), r.Nodes[1].Addr(), r.Nodes[2].Addr())
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	r.must(err)
@@ -118,12 +117,12 @@ func TestProgramOfThePage(t *testing.T) {
 		}
 	})
 	answers := bufio.NewScanner(out)
-	ask := func(question string) string {
+	ask := func(query string) string {
 		t.Helper()
-		_, err := io.WriteString(in, question+"\n")
+		_, err := io.WriteString(in, query+"\n")
 		r.must(err)
 		if !answers.Scan() {
-			t.Fatalf("%s: the program has ended: %v", question, answers.Err())
+			t.Fatalf("%s: the program has ended: %v", query, answers.Err())
 		}
 		return answers.Text()
 	}
@@ -139,7 +138,7 @@ func TestProgramOfThePage(t *testing.T) {
 	r.Nodes[0].Kill()
 	r.must(<-written)
 	r.must(write(r.Nodes[2], 60, 80))
-	r.must(until(startMax, func() error { // keys that are due may go behind the look at the revision
+	r.must(until(startMax, func() error { // keys may expire after the revision was read
 		ask("at " + revision(r.Nodes[1]))
 		if got := ask("same " + r.Nodes[1].Addr()); !strings.Contains(got, " 0 of them wrong") {
 			return fmt.Errorf("of the copy are %s", got)

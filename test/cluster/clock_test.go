@@ -13,7 +13,7 @@ import (
 
 const (
 	earlyMax = 100 * time.Millisecond // of real time
-	lives    = 1500 * time.Millisecond
+	keyTTL   = 1500 * time.Millisecond
 )
 
 // clocks are files that make the nodes' wall clocks wrong; see cmd/redoubt.
@@ -54,8 +54,8 @@ func TestWallClocksApart(t *testing.T) {
 			reader := r.Nodes[(i+1)%3]
 			all.Go(func() {
 				lived, err := lifetime(n, reader, fmt.Sprint("k:", round, ":", i))
-				if err != nil || lived < lives-earlyMax {
-					t.Errorf("round %d: a key of %s lived %s on %s, want %s (%v)", round, lives, lived, reader.Name, lives, err)
+				if err != nil || lived < keyTTL-earlyMax {
+					t.Errorf("round %d: a key of %s lived %s on %s, want %s (%v)", round, keyTTL, lived, reader.Name, keyTTL, err)
 				}
 			})
 		}
@@ -63,7 +63,7 @@ func TestWallClocksApart(t *testing.T) {
 			for node := range c {
 				r.must(c.set(node, time.Duration((i+node)%3-1)*time.Duration(round+1)*time.Hour))
 			}
-			<-time.After(lives / 10)
+			<-time.After(keyTTL / 10)
 		}
 		all.Wait()
 	}
@@ -77,7 +77,7 @@ func lifetime(on, from *Node, key string) (lived time.Duration, err error) {
 	}
 	defer c.Close()
 	begin := time.Now() // a later time is possible: the key's time counts from the moment when its node sends it to the others, not from the reply, which may wait for a new leader
-	if _, err := on.Do("SET", key, "v", "PX", fmt.Sprint(lives.Milliseconds())); err != nil {
+	if _, err := on.Do("SET", key, "v", "PX", fmt.Sprint(keyTTL.Milliseconds())); err != nil {
 		return 0, err
 	}
 	end := begin.Add(startMax)

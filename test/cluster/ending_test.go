@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	endMax  = 10 * time.Second // a node promises to end in two seconds; a busy machine takes longer
+	endMax  = 10 * time.Second // a node promises to exit in two seconds; a busy machine takes longer
 	asksMax = 5                // nodes that ask to be added in TestEndsWhileAsking
 )
 
-// deaf is a proxy that passes on requests to a node. After one with a given word it drops the answers.
-type deaf struct {
+// replyDropper is a proxy that passes on requests to a node. After one with a given word it drops the answers.
+type replyDropper struct {
 	net.Listener
-	to    string
-	word  []byte
-	heard atomic.Bool
+	to        string
+	word      []byte
+	triggered atomic.Bool
 }
 
-func (d *deaf) serve() {
+func (d *replyDropper) serve() {
 	for {
 		c, err := d.Accept()
 		if err != nil {
@@ -36,23 +36,23 @@ func (d *deaf) serve() {
 	}
 }
 
-func (d *deaf) pass(c net.Conn) {
+func (d *replyDropper) pass(c net.Conn) {
 	defer c.Close()
 	node, err := net.Dial("tcp", d.to)
 	if err != nil {
 		return
 	}
 	defer node.Close()
-	go d.copy(c, node, func([]byte) bool { return !d.heard.Load() })
+	go d.copy(c, node, func([]byte) bool { return !d.triggered.Load() })
 	d.copy(node, c, func(b []byte) bool {
 		if bytes.Contains(b, d.word) {
-			d.heard.Store(true)
+			d.triggered.Store(true)
 		}
 		return true
 	})
 }
 
-func (d *deaf) copy(to io.Writer, from io.Reader, passes func([]byte) bool) {
+func (d *replyDropper) copy(to io.Writer, from io.Reader, passes func([]byte) bool) {
 	b := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(b)
@@ -65,19 +65,19 @@ func (d *deaf) copy(to io.Writer, from io.Reader, passes func([]byte) bool) {
 	}
 }
 
-// TestEndsWhileAsking: a node asks to be added, and gets no answer though it was added. When it ends, it does not wait for the answer.
+// TestEndsWhileAsking covers a node that asks to be added, and gets no reply although it was added. When it shuts down, it must not wait for the reply.
 func TestEndsWhileAsking(t *testing.T) {
 	t.Parallel()
 	r := form(t, 1)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	r.must(err)
 	defer l.Close()
-	d := &deaf{Listener: l, to: r.Nodes[0].Addr(), word: []byte("\r\nADD\r\n")}
+	d := &replyDropper{Listener: l, to: r.Nodes[0].Addr(), word: []byte("\r\nADD\r\n")}
 	go d.serve()
 	for range asksMax {
 		n := r.add()
 		r.must(n.Start("--join", l.Addr().String()))
-		if d.heard.Load() {
+		if d.triggered.Load() {
 			r.must(n.Stop(endMax))
 			return
 		}
@@ -86,8 +86,7 @@ func TestEndsWhileAsking(t *testing.T) {
 	t.Error("no node asked there")
 }
 
-// TestEndsWithoutOthers ends a node that was elected while it waits for a quorum to do a new leader's first work. A node begins that work a tenth of a second after its election,
-// and by then the other node is stopped.
+// TestEndsWithoutOthers shuts down a newly elected node while it waits for a quorum to do a leader's first work. A node begins that work a tenth of a second after its election, and by then the other node is stopped.
 func TestEndsWithoutOthers(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)

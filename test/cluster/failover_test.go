@@ -75,7 +75,7 @@ func TestFailover(t *testing.T) {
 	r := form(t, 3)
 	l := &load{t: t, rig: r, stop: make(chan struct{})}
 	var pauses []time.Duration
-	var told [counters]int64
+	var notified [counters]int64
 	for range *kills {
 		leader, err := r.Leader()
 		r.must(err)
@@ -102,10 +102,10 @@ func TestFailover(t *testing.T) {
 		r.must(leader.Start())
 		r.must(r.AwaitVoters(3))
 	}
-	for k := range told {
-		told[k] = l.acked[k].Load()
+	for k := range notified {
+		notified[k] = l.acked[k].Load()
 		for _, n := range r.Nodes {
-			r.expect(n, fmt.Sprintf("%q", fmt.Sprint(told[k])), "GET", fmt.Sprintf("counter:%d", k))
+			r.expect(n, fmt.Sprintf("%q", fmt.Sprint(notified[k])), "GET", fmt.Sprintf("counter:%d", k))
 		}
 	}
 	r.must(r.SameState())
@@ -153,8 +153,7 @@ func TestRollingRestart(t *testing.T) {
 	r.must(r.SameState())
 }
 
-// TestReadsWithoutQuorum: reads that join a question which is never answered fail when the first reads do, and no later than they would alone. Reads
-// of a READONLY connection are answered meanwhile.
+// TestReadsWithoutQuorum checks that reads which join an unanswered ReadIndex request fail together with the first reads, and no later than they would on their own. Reads of a READONLY connection are answered meanwhile.
 func TestReadsWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -188,7 +187,7 @@ func TestReadsWithoutQuorum(t *testing.T) {
 				t.Errorf("read %d: %s, after %v", i, reply, took)
 			}
 		})
-		for range 5 { // some of them in one turn of the loop with reads that wait
+		for range 5 { // some of them in the same loop iteration as reads that wait
 			began := time.Now()
 			local.Deadline(began.Add(askMax))
 			if reply, err := local.Do("GET", "a"); err != nil || reply.Text != "1" || time.Since(began) > readMax/2 {

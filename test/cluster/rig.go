@@ -31,10 +31,10 @@ type Rig struct {
 	Args   []string // of every node
 	Nodes  []*Node
 
-	Patience time.Duration // limit for things that take a moment on a machine without other work
+	Timeout time.Duration // limit for things that take a moment on an idle machine
 }
 
-// Node is one process, or the place for one.
+// Node is one server process, which may not be running.
 type Node struct {
 	Name   string
 	Host   string // its address; 127.0.0.1 by default
@@ -58,7 +58,7 @@ func NewRig(dir, binary string, args ...string) (*Rig, error) {
 			return nil, err
 		}
 	}
-	return &Rig{Binary: binary, Dir: dir, Args: args, Patience: startMax}, nil
+	return &Rig{Binary: binary, Dir: dir, Args: args, Timeout: startMax}, nil
 }
 
 // Add prepares a node and does not start it.
@@ -114,7 +114,7 @@ func (r *Rig) Form(size int) error {
 
 // AwaitVoters returns when every running node counts this many voters, and no other members.
 func (r *Rig) AwaitVoters(size int) error {
-	return until(r.Patience, func() error {
+	return until(r.Timeout, func() error {
 		for _, n := range r.Running() {
 			members, err := n.Members()
 			if err != nil {
@@ -147,7 +147,7 @@ func (r *Rig) Running() (list []*Node) {
 // Leader returns the node that says it leads, if another node agrees. In a group of one it returns that node.
 func (r *Rig) Leader() (*Node, error) {
 	var leader *Node
-	err := until(r.Patience, func() error {
+	err := until(r.Timeout, func() error {
 		votes := map[string]int{}
 		for _, n := range r.Running() {
 			if info, err := n.Info(); err == nil {
@@ -207,7 +207,7 @@ func (n *Node) Start(more ...string) error {
 	if err := n.Launch(more...); err != nil {
 		return err
 	}
-	if err := n.Srv.WaitReady(n.rig.Patience); err != nil {
+	if err := n.Srv.WaitReady(n.rig.Timeout); err != nil {
 		return fmt.Errorf("%s: %w", n.Name, err)
 	}
 	return nil
@@ -229,16 +229,15 @@ func (n *Node) Stop(within time.Duration) error {
 	return err
 }
 
-// Pause sends SIGSTOP, and Resume SIGCONT. Pause returns when the process stands still: the signal goes to one thread, which has to run to stop the
-// others.
+// Pause sends SIGSTOP, and Resume SIGCONT. Pause returns when the process has stopped: the signal goes to one thread, which has to run to stop the others.
 func (n *Node) Pause() {
 	n.paused = true
 	_ = syscall.Kill(n.Srv.Pid, syscall.SIGSTOP)
-	_ = until(askMax, func() error { return stands(n.Srv.Pid) })
+	_ = until(askMax, func() error { return checkStopped(n.Srv.Pid) })
 }
 
-// stands reports whether all threads have stopped, if the system tells.
-func stands(pid int) error {
+// checkStopped returns an error unless all threads have stopped, if the system reports that.
+func checkStopped(pid int) error {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 	for _, name := range threads {
 		if status, err := os.ReadFile(name); err == nil && !strings.Contains(string(status), "\nState:\tT") {
@@ -297,7 +296,7 @@ func (n *Node) Revision() (map[string]string, error) {
 
 // SameState returns when all running nodes have the same revision and hash. No client may write meanwhile.
 func (r *Rig) SameState() error {
-	return until(r.Patience, func() error {
+	return until(r.Timeout, func() error {
 		var first map[string]string
 		for _, n := range r.Running() {
 			rev, err := n.Revision()

@@ -12,12 +12,12 @@ import (
 )
 
 // shardOfThree returns a first shard of one node, and a second of three that has the slot of b.
-func shardOfThree(t *testing.T, args ...string) (front *Node, second *rig) {
+func shardOfThree(t *testing.T, args ...string) (entry *Node, second *rig) {
 	first, second := form(t, 1, args...), form(t, 3)
-	front = first.Nodes[0]
-	first.expect(front, "OK", "RAFT", "SHARD", "ADD", second.Nodes[0].Addr())
+	entry = first.Nodes[0]
+	first.expect(entry, "OK", "RAFT", "SHARD", "ADD", second.Nodes[0].Addr())
 	second.moveTo(second.Nodes[0], "3300")
-	return front, second
+	return entry, second
 }
 
 // blockedAt returns the node at which so many clients are blocked.
@@ -35,8 +35,8 @@ func (r *rig) blockedAt(count int) (at *Node) {
 
 func TestForwardedToFrozenMember(t *testing.T) {
 	t.Parallel()
-	front, r := shardOfThree(t, "--write-timeout", "3000")
-	writer, reader, popper, follower := r.dialogue(front), r.dialogue(front), r.dialogue(front), r.dialogue(front)
+	entry, r := shardOfThree(t, "--write-timeout", "3000")
+	writer, reader, popper, follower := r.dialogue(entry), r.dialogue(entry), r.dialogue(entry), r.dialogue(entry)
 	writer.says("INCR b", "1")
 	reader.says("GET b", "1")
 	popper.says("BLPOP {b}l 0", "")
@@ -46,7 +46,7 @@ func TestForwardedToFrozenMember(t *testing.T) {
 	frozen.Pause()
 	reader.says("GET b", "")
 	writer.says("INCR b", "(TIMEOUT outcome unknown|3)") // a connection that was idle is tested first
-	r.untilContains(front, "1-1", "XADD", "{b}s", "1-1", "f", "v")
+	r.untilContains(entry, "1-1", "XADD", "{b}s", "1-1", "f", "v")
 	reader.says("", "[23]")
 	popper.says("", "TIMEOUT outcome unknown")
 	follower.says("", "<<{b}s <<1-1 <f v>>>>>")
@@ -54,8 +54,8 @@ func TestForwardedToFrozenMember(t *testing.T) {
 
 func TestForwardedWaitsThroughFailover(t *testing.T) {
 	t.Parallel()
-	front, r := shardOfThree(t)
-	c, popper, follower, worker := r.dialogue(front), r.dialogue(front), r.dialogue(front), r.dialogue(front)
+	entry, r := shardOfThree(t)
+	c, popper, follower, worker := r.dialogue(entry), r.dialogue(entry), r.dialogue(entry), r.dialogue(entry)
 	c.says("XGROUP CREATE {b}jobs g $ MKSTREAM", "OK")
 	popper.says("BLPOP {b}l 0", "")
 	follower.says("XREAD BLOCK 0 STREAMS {b}s $", "")
@@ -63,8 +63,8 @@ func TestForwardedWaitsThroughFailover(t *testing.T) {
 	member := r.blockedAt(3)
 	c.says("SET b 1", "OK") // by its reply the member has sent its reports
 	member.Kill()
-	c = r.dialogue(front)
-	r.untilContains(front, "OK", "SET", "b", "2")
+	c = r.dialogue(entry)
+	r.untilContains(entry, "OK", "SET", "b", "2")
 	c.says("RPUSH {b}l x", "1", "XADD {b}s 1-1 f v", "1-1", "XADD {b}jobs 1-1 f v", "1-1")
 	popper.says("", "<{b}l x>")
 	follower.says("", "<<{b}s <<1-1 <f v>>>>>")
@@ -74,16 +74,16 @@ func TestForwardedWaitsThroughFailover(t *testing.T) {
 // TestUnservedIsChecked: a pop is repeated after a crash only if nothing was taken from its key.
 func TestUnservedIsChecked(t *testing.T) {
 	t.Parallel()
-	front, r := shardOfThree(t)
-	popper := r.dialogue(front)
+	entry, r := shardOfThree(t)
+	popper := r.dialogue(entry)
 	popper.says("BLPOP {b}l 0", "")
 	member := r.blockedAt(1)
-	front.Pause()
+	entry.Pause()
 	member.Kill()
 	other := r.Running()[0]
 	r.untilContains(other, "OK", "SET", "b", "1")
 	r.dialogue(other).says("RPUSH {b}l x y", "2", "LPOP {b}l", "x")
-	front.Resume()
+	entry.Resume()
 	popper.says("", "TIMEOUT outcome unknown", "LRANGE {b}l 0 -1", "<y>")
 }
 
@@ -171,7 +171,7 @@ func TestForwardedRepliesStayInStep(t *testing.T) {
 	c.says("AUTH ada x", "OK", "WATCH {a}1", "OK", "MULTI", "OK", "DISCARD", "OK", "SET {a}1 new", "OK", "MULTI", "OK", "GET {a}1", "QUEUED", "EXEC", "<new>")
 }
 
-// TestPipelinedTransactionIsRedirectedAsAWhole: clients such as rueidis follow MOVED only in place of QUEUED.
+// TestPipelinedTransactionIsRedirectedAsAWhole exists because clients such as rueidis follow MOVED only where it replaces QUEUED.
 func TestPipelinedTransactionIsRedirectedAsAWhole(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")

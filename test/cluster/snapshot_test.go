@@ -17,8 +17,7 @@ const (
 	diskMax   = 600 << 20 // log and state of one node, after that
 )
 
-// TestAway: a node is away while the log is cut, and is caught up. Another one is killed while it receives the snapshot. The rest of the group goes
-// on meanwhile.
+// TestAway keeps a node down while the log is truncated, and lets it catch up. Another one is killed while it receives the snapshot. The rest of the group continues meanwhile.
 func TestAway(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
@@ -60,7 +59,7 @@ func TestAway(t *testing.T) {
 	r.must(r.SameState())
 }
 
-// TestJoinBySnapshot joins a cluster whose log has been cut.
+// TestJoinBySnapshot joins a group whose log has been truncated.
 func TestJoinBySnapshot(t *testing.T) {
 	t.Parallel()
 	r := form(t, 1)

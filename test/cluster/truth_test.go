@@ -74,7 +74,7 @@ func rolesOf(n, leader *Node) error {
 	return nil
 }
 
-// waits checks WAIT right behind a write: a quorum of three is one other node.
+// waits checks WAIT directly after a write: in a group of three, a quorum includes one other node.
 func (r *rig) waits() {
 	r.t.Helper()
 	for _, n := range r.Nodes {

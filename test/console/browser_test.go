@@ -31,7 +31,7 @@ type browser struct {
 	next     int
 	waiting  map[int]chan message
 	page     string   // id of the session with the one page that there is
-	troubles []string // exceptions of scripts, and what the browser refused to load or run
+	problems []string // exceptions of scripts, and what the browser refused to load or run
 }
 
 type message struct {
@@ -79,15 +79,15 @@ func open(t *testing.T) *browser {
 	}
 	commands.Close()
 	theirs.Close()
-	heard := make(chan struct{})
+	responded := make(chan struct{})
 	go func() {
-		defer close(heard)
+		defer close(responded)
 		b.listen(ours)
 	}()
 	t.Cleanup(func() {
 		b.send("", "Browser.close", nil)
 		out.Close()
-		<-heard
+		<-responded
 		if err := b.cmd.Wait(); err != nil {
 			t.Logf("the browser ended with %v", err)
 		}
@@ -126,7 +126,7 @@ func (b *browser) listen(in io.Reader) {
 			answer <- m
 		}
 		if m.Method == "Runtime.exceptionThrown" || m.Method == "Log.entryAdded" && !strings.Contains(string(m.Params), "Failed to load resource") {
-			b.troubles = append(b.troubles, string(m.Params))
+			b.problems = append(b.problems, string(m.Params))
 		}
 		b.mu.Unlock()
 	}
@@ -207,7 +207,7 @@ func (b *browser) until(expression string) {
 		look();
 	})`, expression))
 	if ok != true {
-		b.shoot("failed")
+		b.screenshot("failed")
 		b.t.Fatalf("%s does not come true; the page says\n%.3000s", expression, b.eval("document.body.innerText"))
 	}
 }
@@ -222,7 +222,7 @@ func (b *browser) sees(text string) {
 // lacks fails if a text is on the page.
 func (b *browser) lacks(text string) {
 	b.t.Helper()
-	b.isDrawn()
+	b.awaitDrawn()
 	if page := fmt.Sprint(b.eval("document.body.innerText")); strings.Contains(page, text) {
 		b.t.Errorf("the page shows %q:\n%.3000s", text, page)
 	}
@@ -233,7 +233,7 @@ func (b *browser) visit(url string) {
 	b.do("Page.navigate", map[string]any{"url": url})
 }
 
-// resize gives the page a width as on a screen or a phone. It waits for the next frame, since the page hears of the width only then.
+// resize sets the width of the page, as on a screen or a phone. It waits for the next frame, since the page sees the width only then.
 func (b *browser) resize(width int, dark bool) {
 	b.t.Helper()
 	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false})
@@ -246,8 +246,8 @@ func (b *browser) resize(width int, dark bool) {
 	b.eval("new Promise(requestAnimationFrame)")
 }
 
-// isDrawn waits until the page shows what it asked for.
-func (b *browser) isDrawn() {
+// awaitDrawn waits until the page shows what it asked for.
+func (b *browser) awaitDrawn() {
 	b.t.Helper()
 	b.until("!document.querySelector('[aria-busy=true]')")
 }
@@ -255,13 +255,12 @@ func (b *browser) isDrawn() {
 // click presses the mouse on the middle of an element, which an expression returns.
 func (b *browser) click(expression string) {
 	b.t.Helper()
-	b.isDrawn()
+	b.awaitDrawn()
 	b.until("!!(" + expression + ")")
 	b.clickWhile(expression, "0")
 }
 
-// clickWhile has something happen in the page between the press and the release. What is new on the page may move the element after the look at its
-// place, and something else is pressed. Then the mouse is released where nothing is, and the element is pressed again.
+// clickWhile evaluates happens between the press and the release. If new content moves the element after its position was read, something else is pressed. Then the mouse is released over nothing, and the element is pressed again.
 func (b *browser) clickWhile(expression, happens string) {
 	b.t.Helper()
 	for range pressesMax {
@@ -313,8 +312,8 @@ func (b *browser) write(text string) {
 	b.do("Input.insertText", map[string]any{"text": text})
 }
 
-// shoot saves a picture of the whole page where CONSOLE_PICTURES says, so that people can look at it.
-func (b *browser) shoot(name string) {
+// screenshot saves a picture of the whole page where CONSOLE_PICTURES says, so that people can look at it.
+func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("CONSOLE_PICTURES")
 	if dir == "" {
@@ -331,23 +330,23 @@ func (b *browser) shoot(name string) {
 	}
 }
 
-// isSound fails if a script failed, if the browser refused something, or if the page does not fit or cannot be read.
-func (b *browser) isSound(where string) {
+// checkPage fails if a script failed, if the browser refused something, or if the page does not fit or cannot be read.
+func (b *browser) checkPage(where string) {
 	b.t.Helper()
 	b.mu.Lock()
-	for _, trouble := range b.troubles {
+	for _, trouble := range b.problems {
 		b.t.Errorf("%s: %.600s", where, trouble)
 	}
-	b.troubles = nil
+	b.problems = nil
 	b.mu.Unlock()
-	faults, _ := b.eval(faults).([]any)
-	for _, f := range faults {
+	findLayoutProblems, _ := b.eval(findLayoutProblems).([]any)
+	for _, f := range findLayoutProblems {
 		b.t.Errorf("%s: %v", where, f)
 	}
 }
 
-// faults lists texts with less contrast than 4.5 to 1, edges of controls with less than 3 to 1, what is wider than the window, and short words of tables and lists that are broken.
-const faults = `(() => {
+// findLayoutProblems lists texts with less contrast than 4.5 to 1, edges of controls with less than 3 to 1, what is wider than the window, and short words of tables and lists that are broken.
+const findLayoutProblems = `(() => {
 	const found = new Set();
 	const rgb = text => (text.match(/[\d.]+/g) ?? [0, 0, 0, 0]).map(Number);
 	const light = ([r, g, b]) => { const f = c => (c /= 255) <= .04045 ? c / 12.92 : ((c + .055) / 1.055) ** 2.4; return .2126 * f(r) + .7152 * f(g) + .0722 * f(b); };

@@ -86,10 +86,10 @@ func TestConsole(t *testing.T) {
 }
 
 const (
-	markup = "<b>note</b>"
-	attack = `<img src=x onerror=document.title="hacked">`
-	binary = "\x89PNG\r\n\x00\xff"
-	turned = "a\u202eb"
+	markup      = "<b>note</b>"
+	attack      = `<img src=x onerror=document.title="hacked">`
+	binary      = "\x89PNG\r\n\x00\xff"
+	rightToLeft = "a\u202eb"
 )
 
 func oneNode(t *testing.T, b *browser, command string) {
@@ -104,7 +104,7 @@ func oneNode(t *testing.T, b *browser, command string) {
 	c.do("SET", markup, attack)
 	c.do("CLIENT", "SETNAME", "deploy-bot")
 	c.do("SET", binary, binary)
-	c.do("SET", turned, "")
+	c.do("SET", rightToLeft, "")
 	c.do("SET", "", "no name")
 	c.do("SET", "large", strings.Repeat("0123456789abcdef", 10<<20/16))
 	c.do("SET", "large", "small now")
@@ -137,8 +137,8 @@ func oneNode(t *testing.T, b *browser, command string) {
 
 func (b *browser) shot(name string, width int) {
 	b.t.Helper()
-	b.shoot(fmt.Sprintf("%s-%d", name, width))
-	b.isSound(fmt.Sprintf("%s at %d", name, width))
+	b.screenshot(fmt.Sprintf("%s-%d", name, width))
+	b.checkPage(fmt.Sprintf("%s at %d", name, width))
 }
 
 // byMouse looks at keys whose names and values are anything but text.
@@ -147,19 +147,19 @@ func byMouse(b *browser, width int) {
 	phone := width < 700
 	choose := func(name, says string) {
 		b.t.Helper()
-		b.isDrawn()
+		b.awaitDrawn()
 		if phone && b.eval("!!document.querySelector('aside.behind')") == true {
 			b.click("document.querySelector('.phone a')")
 		}
 		b.click(link(name))
 		b.sees(says)
-		b.isSound(name)
+		b.checkPage(name)
 	}
 	b.click(link("Keys"))
 	b.sees("session:* 60")
 	b.shot("keys", width)
 	b.clickWhile(link("config:checkout"), "dispatchEvent(new Event('hashchange')), new Promise(drawn => setTimeout(drawn, 200))")
-	b.sees("hash, 3 fields, no expiry, database 0") // though the list was drawn anew under the pointer
+	b.sees("hash, 3 fields, no expiry, database 0") // although the list was redrawn under the pointer
 	choose("config:checkout", "hash, 3 fields, no expiry, database 0")
 	b.sees("retries 2 → 5")
 	b.sees("created, a hash of 4 fields")
@@ -220,7 +220,7 @@ func byKeyboard(b *browser, width int) {
 	b.until("document.getElementById('help').open")
 	b.press("Escape")
 	b.until("!document.getElementById('help').open")
-	b.isDrawn() // anew, after the pause
+	b.awaitDrawn() // again, after the pause
 	seen := map[any]bool{}
 	for range 25 {
 		b.press("Tab")
@@ -254,7 +254,7 @@ func password(t *testing.T, b *browser, command string) {
 			b.press("Enter")
 			b.until("/All is well|Only one attempt|Loading/.test(document.body.innerText)")
 		}
-		b.isSound("after the login")
+		b.checkPage("after the login")
 	}
 }
 
@@ -287,7 +287,7 @@ func withoutQuorum(t *testing.T, b *browser, command string) {
 	b.click(link("Group"))
 	b.sees("no quorum")
 	b.click(link("Keys"))
-	b.isDrawn()
+	b.awaitDrawn()
 	first.Kill()
 	b.clickWhile(link("greeting"), "location.hash = '#keys&find=other', new Promise(failed => setTimeout(failed, 500))")
 	b.until("location.hash.includes('key=greeting')") // though the node turned out to be gone between press and release

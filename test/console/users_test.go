@@ -70,7 +70,7 @@ func withUsers(t *testing.T, b *browser, command string) {
 		b.resize(width, false)
 		b.shot("users-group", width)
 	}
-	for range 10 { // the charts follow each change of width, and do not wait for new figures
+	for range 10 { // the charts adapt to each change of width without waiting for new samples
 		for _, width := range []int{800, 1280} {
 			b.resize(width, false)
 			if b.eval("[...document.querySelectorAll('.chart')].every(c => +c.firstChild.getAttribute('width') === c.clientWidth)") != true {

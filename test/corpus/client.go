@@ -18,7 +18,7 @@ type Client struct {
 	in   *bufio.Reader
 }
 
-// Dial connects to a server's address ("tcp" or "unix") and empties it.
+// Dial connects to a server's address ("tcp" or "unix") and deletes all its keys.
 func Dial(network, address string) (*Client, error) {
 	conn, err := net.Dial(network, address)
 	if err != nil {
@@ -31,7 +31,7 @@ func Dial(network, address string) (*Client, error) {
 	return c, nil
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *Client) Close() error { return c.conn.Close() }
 
 // Do sends a command and reads its reply.
@@ -63,7 +63,7 @@ type Redis struct {
 	process *exec.Cmd
 }
 
-// ErrNoRedis: no redis-server is installed.
+// ErrNoRedis reports that redis-server is not installed.
 var ErrNoRedis = errors.New("corpus: redis-server is not installed")
 
 // StartRedis starts the installed redis-server, without persistence, on a socket in a directory of its own.
@@ -86,7 +86,7 @@ func StartRedis() (*Redis, error) {
 	if err := r.process.Start(); err != nil {
 		return nil, err
 	}
-	// It announces on its output that it is ready. Then the pipe may be dropped, since it writes little more.
+	// The server prints a line when it is ready. After that the pipe need not be read, since the server writes little more.
 	for scan := bufio.NewScanner(out); scan.Scan(); {
 		if strings.Contains(scan.Text(), "eady to accept connections") {
 			return r, nil
@@ -97,14 +97,14 @@ func StartRedis() (*Redis, error) {
 
 func (r *Redis) socket() string { return filepath.Join(r.dir, "socket") }
 
-// Close ends the server and removes its directory.
+// Close kills the server and removes its directory.
 func (r *Redis) Close() error {
 	killed := r.process.Process.Kill()
 	_ = r.process.Wait() // reports that it was killed
 	return errors.Join(killed, os.RemoveAll(r.dir))
 }
 
-// Dial opens a new connection to the server, and empties the server.
+// Dial opens a new connection to the server, and deletes all keys.
 func (r *Redis) Dial() (*RedisClient, error) {
 	c, err := Dial("unix", r.socket())
 	return &RedisClient{c}, err

@@ -1,10 +1,9 @@
-// Package corpus runs scripts of commands as a user would type them, with the replies that redis-cli would print. It runs them in process, against
-// this server over TCP, or against a real Redis.
+// Package corpus runs scripts of commands as a user would type them, with the replies that redis-cli would print. It runs them in process, against this server over TCP, or against a real Redis.
 //
 //	# a comment
 //	> SET k v EX 100
 //	OK
-//	> TTL k                 # a comment behind a command
+//	> TTL k                 # a comment after a command
 //	(integer) 99..100
 //	> SET k w IFREV 1       # ours: not sent to Redis
 //	OK
@@ -12,9 +11,7 @@
 //	> REVISION INFO         # ours
 //	...
 //
-// Arguments are quoted as for redis-cli. A line of three dots stands for the rest of a reply, and two integers with two dots between them for any
-// integer in that range. "! proto 3" changes the protocol. "! advance" moves time on by milliseconds; an executor without a clock that can be moved
-// stops reading the file there.
+// Arguments are quoted as for redis-cli. A line of three dots matches the rest of a reply, and two integers with two dots between them match any integer in that range. "! proto 3" changes the protocol. "! advance" advances the time by milliseconds; an executor whose clock cannot be set stops reading the file there.
 package corpus
 
 import (
@@ -51,7 +48,7 @@ type File struct {
 // Step is a command or a directive, with the comments and blank lines before it.
 type Step struct {
 	Line      int      // number in the file, for messages
-	Kept      []string // comments and blank lines above
+	Comments  []string // comments and blank lines above
 	Text      string   // the line itself
 	Args      []string // of a command
 	Directive []string // words of a line with "!"
@@ -88,7 +85,7 @@ func Load(path string) (*File, error) {
 // Parse reads a script's text.
 func Parse(text []byte) (*File, error) {
 	f := &File{}
-	var kept, want []string
+	var comments, want []string
 	inReply := false
 	end := func() {
 		if inReply {
@@ -103,22 +100,22 @@ func Parse(text []byte) (*File, error) {
 		switch {
 		case strings.HasPrefix(line, "> "), strings.HasPrefix(line, "! "):
 			end()
-			step := Step{Line: n, Kept: kept, Text: line}
+			step := Step{Line: n, Comments: comments, Text: line}
 			if err := step.parse(line); err != nil {
 				return nil, fmt.Errorf("%d: %w", n, err)
 			}
 			f.Steps = append(f.Steps, step)
-			kept, inReply = nil, line[0] == '>'
+			comments, inReply = nil, line[0] == '>'
 		case line == "" || strings.HasPrefix(line, "# "), !inReply:
 			end()
-			kept = append(kept, line)
+			comments = append(comments, line)
 		default:
 			want = append(want, line)
 		}
 	}
 	end()
-	if len(kept) > 0 {
-		f.Steps = append(f.Steps, Step{Kept: kept})
+	if len(comments) > 0 {
+		f.Steps = append(f.Steps, Step{Comments: comments})
 	}
 	return f, scan.Err()
 }
@@ -154,7 +151,7 @@ func (f *File) Run(e Executor, rewrite bool) ([]Mismatch, error) {
 	for i := range f.Steps {
 		s := &f.Steps[i]
 		if s.Directive != nil {
-			if more, err := direct(e, s.Directive); err != nil || !more {
+			if more, err := runDirective(e, s.Directive); err != nil || !more {
 				return bad, err
 			}
 		}
@@ -176,8 +173,8 @@ func (f *File) Run(e Executor, rewrite bool) ([]Mismatch, error) {
 	return bad, nil
 }
 
-// direct executes a directive, and reports whether the rest of the file can run.
-func direct(e Executor, words []string) (more bool, err error) {
+// runDirective executes a directive, and reports whether the rest of the file can run.
+func runDirective(e Executor, words []string) (more bool, err error) {
 	if len(words) == 2 {
 		n, err := strconv.ParseInt(words[1], 10, 64)
 		switch {
@@ -200,7 +197,7 @@ func direct(e Executor, words []string) (more bool, err error) {
 func (f *File) Format() []byte {
 	var b bytes.Buffer
 	for _, s := range f.Steps {
-		for _, line := range s.Kept {
+		for _, line := range s.Comments {
 			fmt.Fprintln(&b, line)
 		}
 		if s.Text != "" {

@@ -47,7 +47,7 @@ func NewLocal() (*Local, error) {
 // Close frees the memory.
 func (l *Local) Close() error { return l.store.Close() }
 
-// Advance moves log time on, and ends the shared leases that are due then. On a server the leader does that.
+// Advance advances log time, and revokes the shared leases that expire. On a server the leader does that.
 func (l *Local) Advance(millis int64) {
 	l.now += millis
 	argv := [][]byte{[]byte(command.RevokeDue)}
@@ -82,7 +82,7 @@ func (l *Local) Do(args []string) (string, error) {
 	return r.print(""), err
 }
 
-// Exec runs a command and returns its encoded reply, good until the next call.
+// Exec runs a command and returns its encoded reply, which is valid until the next call.
 func (l *Local) Exec(argv [][]byte) ([]byte, error) {
 	spec, name := l.table.Lookup(argv[0]), string(argv[0])
 	container := spec
@@ -92,7 +92,7 @@ func (l *Local) Exec(argv [][]byte) ([]byte, error) {
 	var reply resp.Value
 	switch {
 	case strings.EqualFold(name, "select") && len(argv) == 2:
-		reply = l.choose(string(argv[1]))
+		reply = l.selectDB(string(argv[1]))
 	case spec == nil && container != nil:
 		reply = resp.Error(fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", argv[1], container.Name))
 	case spec == nil:
@@ -100,7 +100,7 @@ func (l *Local) Exec(argv [][]byte) ([]byte, error) {
 	case !spec.Arity.Allows(len(argv)):
 		reply = command.WrongArity(name)
 	case spec.ReadsOnly(argv):
-		return l.look(spec, argv), nil
+		return l.runRead(spec, argv), nil
 	default:
 		return l.apply(spec, argv)
 	}
@@ -108,7 +108,7 @@ func (l *Local) Exec(argv [][]byte) ([]byte, error) {
 	return l.buf, nil
 }
 
-func (l *Local) choose(db string) resp.Value {
+func (l *Local) selectDB(db string) resp.Value {
 	n, err := strconv.ParseUint(db, 10, 32)
 	if err != nil || uint32(n) >= l.space.Databases {
 		return resp.Error("ERR DB index is out of range")
@@ -117,7 +117,7 @@ func (l *Local) choose(db string) resp.Value {
 	return resp.OK()
 }
 
-func (l *Local) look(spec *command.Spec, argv [][]byte) []byte {
+func (l *Local) runRead(spec *command.Spec, argv [][]byte) []byte {
 	l.store.RLock()
 	defer l.store.RUnlock()
 	view := l.space.View(l.db, l.now, l.now, true)

@@ -19,7 +19,7 @@ const (
 type reply struct {
 	mark byte // its first byte; '_' for every null
 	text string
-	list []reply // of a map, key and value in turn
+	list []reply // for a map, keys and values alternate
 }
 
 // readReply reads one reply of RESP2 or RESP3.

@@ -23,7 +23,7 @@ const (
 	replyMax     = 30 * time.Second // for one reply; a server that stalls longer fails the test
 	pipelineMax  = 16
 	readPipeline = 1000 // commands in flight while the state is read back
-	faultsShown  = 3    // connections whose faults are printed
+	errorsShown  = 3    // connections whose errors are printed
 )
 
 var (
@@ -34,8 +34,8 @@ var (
 	server      = flag.String("server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 )
 
-// trial is one data directory with everything that clients know about it.
-type trial struct {
+// campaign is one data directory with everything that clients know about it.
+type campaign struct {
 	*testing.T
 	command  string
 	port     int
@@ -43,16 +43,16 @@ type trial struct {
 	rng      *rand.Rand
 	journals []*journal
 
-	revision  bool          // the server has REVISION
-	told      atomic.Uint64 // highest revision that any client has received
-	acked     atomic.Int64  // requests acknowledged in this round
-	total     int64
-	counter   int // the shared counter, after the last recovery
-	lastStart time.Duration
+	revision        bool          // the server has REVISION
+	highestRevision atomic.Uint64 // highest revision that any client has received
+	acked           atomic.Int64  // requests acknowledged in this round
+	total           int64
+	counter         int // the shared counter, after the last recovery
+	lastStart       time.Duration
 
-	mu      sync.Mutex // guards numbers and faults
+	mu      sync.Mutex // guards numbers and errs
 	numbers map[int64]bool
-	faults  []error
+	errs    []error
 }
 
 // TestKill checks the main promise of this server: acknowledged writes are not lost.
@@ -65,7 +65,7 @@ func TestKill(t *testing.T) {
 		srv = tr.restart()
 		tr.recover(srv)
 		tr.Logf("round %d: killed after %d acknowledged requests, started again in %s; counter %d, revision %d",
-			round+1, tr.acked.Load(), tr.lastStart.Round(time.Millisecond), tr.counter, tr.told.Load())
+			round+1, tr.acked.Load(), tr.lastStart.Round(time.Millisecond), tr.counter, tr.highestRevision.Load())
 		tr.total += tr.acked.Swap(0)
 		srv.Kill() // at rest, so nothing is in flight and nothing may change
 		if t.Failed() {
@@ -78,7 +78,7 @@ func TestKill(t *testing.T) {
 	t.Logf("%d rounds, %d acknowledged requests, none lost", *rounds, tr.total)
 }
 
-func open(t *testing.T) *trial {
+func open(t *testing.T) *campaign {
 	if *seed == 0 {
 		*seed = uint64(time.Now().UnixNano())
 	}
@@ -100,7 +100,7 @@ func open(t *testing.T) *trial {
 			os.RemoveAll(dir)
 		}
 	})
-	tr := &trial{T: t, command: command, port: port, dir: dir, rng: rand.New(rand.NewPCG(*seed, 1)), numbers: map[int64]bool{}}
+	tr := &campaign{T: t, command: command, port: port, dir: dir, rng: rand.New(rand.NewPCG(*seed, 1)), numbers: map[int64]bool{}}
 	srv := tr.start(0)
 	c := tr.dial(srv)
 	_, err = c.Do("REVISION")
@@ -116,7 +116,7 @@ func open(t *testing.T) *trial {
 }
 
 // start starts the server in the state that the last kill left.
-func (tr *trial) start(round int) *process.Server {
+func (tr *campaign) start(round int) *process.Server {
 	began := time.Now()
 	srv, err := process.Start(tr.command, tr.port, tr.dir, readyMax)
 	if err != nil {
@@ -127,7 +127,7 @@ func (tr *trial) start(round int) *process.Server {
 }
 
 // restart starts the server after a kill. One time in three it kills the server again during the start, at a random moment.
-func (tr *trial) restart() *process.Server {
+func (tr *campaign) restart() *process.Server {
 	if tr.rng.IntN(3) == 0 {
 		srv, err := process.Launch(tr.command, tr.port, tr.dir)
 		if err != nil {
@@ -140,7 +140,7 @@ func (tr *trial) restart() *process.Server {
 	return tr.start(-1)
 }
 
-func (tr *trial) dial(srv *process.Server) *wire.Conn {
+func (tr *campaign) dial(srv *process.Server) *wire.Conn {
 	c, err := wire.Dial(srv.Addr, replyMax)
 	if err != nil {
 		tr.Fatalf("seed %d: %v\n%s", *seed, err, srv.Tail())
@@ -151,7 +151,7 @@ func (tr *trial) dial(srv *process.Server) *wire.Conn {
 
 // load writes on all connections until the target is reached, and kills the server in the middle of that. It returns when every client has
 // noticed.
-func (tr *trial) load(srv *process.Server, target int64) {
+func (tr *campaign) load(srv *process.Server, target int64) {
 	reached := make(chan struct{})
 	var once sync.Once
 	var clients sync.WaitGroup
@@ -181,14 +181,14 @@ func (tr *trial) load(srv *process.Server, target int64) {
 	timeout.Stop()
 	srv.Kill()
 	clients.Wait()
-	for _, err := range tr.faults {
+	for _, err := range tr.errs {
 		tr.Error(err)
 	}
 }
 
 // burst sends a pipeline of steps and reads their replies. It returns false if the connection has ended.
-func (tr *trial) burst(c *wire.Conn, j *journal, depth int) bool {
-	told := tr.told.Load() // read before the requests leave: a reply must not have a lower revision
+func (tr *campaign) burst(c *wire.Conn, j *journal, depth int) bool {
+	knownRevision := tr.highestRevision.Load() // read before the requests leave: a reply must not have a lower revision
 	for range depth {
 		j.send(c, j.next())
 	}
@@ -207,11 +207,11 @@ func (tr *trial) burst(c *wire.Conn, j *journal, depth int) bool {
 		}
 		err := j.acknowledge(replies)
 		if err == nil {
-			err = tr.note(s, replies[0], told)
+			err = tr.note(s, replies[0], knownRevision)
 		}
 		if err != nil {
 			tr.mu.Lock()
-			tr.faults = append(tr.faults, fmt.Errorf("connection %d: %w", j.id, err))
+			tr.errs = append(tr.errs, fmt.Errorf("connection %d: %w", j.id, err))
 			tr.mu.Unlock()
 			return false
 		}
@@ -221,7 +221,7 @@ func (tr *trial) burst(c *wire.Conn, j *journal, depth int) bool {
 }
 
 // note checks what concerns all connections: the shared counter and the revision.
-func (tr *trial) note(s step, r wire.Reply, told uint64) error {
+func (tr *campaign) note(s step, r wire.Reply, knownRevision uint64) error {
 	if s.shared() {
 		tr.mu.Lock()
 		defer tr.mu.Unlock()
@@ -231,32 +231,32 @@ func (tr *trial) note(s step, r wire.Reply, told uint64) error {
 		tr.numbers[r.Int] = true
 	}
 	if s.cmds[0][0] == "REVISION" {
-		return tr.hear(r, told)
+		return tr.checkRevision(r, knownRevision)
 	}
 	return nil
 }
 
-// hear checks a revision in a reply. It must not be below one that was known before the request.
-func (tr *trial) hear(r wire.Reply, told uint64) error {
-	if r.Kind != ':' || uint64(r.Int) < told {
-		return fmt.Errorf("REVISION = %s after %d", r, told)
+// checkRevision checks a revision in a reply. It must not be below one that was known before the request.
+func (tr *campaign) checkRevision(r wire.Reply, knownRevision uint64) error {
+	if r.Kind != ':' || uint64(r.Int) < knownRevision {
+		return fmt.Errorf("REVISION = %s after %d", r, knownRevision)
 	}
 	for {
-		highest := tr.told.Load()
-		if uint64(r.Int) <= highest || tr.told.CompareAndSwap(highest, uint64(r.Int)) {
+		highest := tr.highestRevision.Load()
+		if uint64(r.Int) <= highest || tr.highestRevision.CompareAndSwap(highest, uint64(r.Int)) {
 			return nil
 		}
 	}
 }
 
 // recover compares the server's data after the crash with what the clients know.
-func (tr *trial) recover(srv *process.Server) {
+func (tr *campaign) recover(srv *process.Server) {
 	c := tr.dial(srv)
 	defer c.Close()
 	if tr.revision {
 		r, err := c.Do("REVISION")
 		if err == nil {
-			err = tr.hear(r, tr.told.Load())
+			err = tr.checkRevision(r, tr.highestRevision.Load())
 		}
 		if err != nil {
 			tr.Errorf("after the restart: %v", err)
@@ -268,23 +268,23 @@ func (tr *trial) recover(srv *process.Server) {
 			keys = append(keys, key)
 		}
 	}
-	held := tr.read(c, append(keys, sharedKey))
-	least, most, faults := tr.counter, tr.counter, 0
+	stored := tr.read(c, append(keys, sharedKey))
+	lo, hi, errCount := tr.counter, tr.counter, 0
 	for _, j := range tr.journals {
-		l, m, err := j.recovered(func(key string) (string, bool) { v, ok := held[key]; return v, ok })
+		l, m, err := j.recovered(func(key string) (string, bool) { v, ok := stored[key]; return v, ok })
 		if err != nil {
-			if faults++; faults <= faultsShown {
+			if errCount++; errCount <= errorsShown {
 				tr.Error(err)
 			}
 		}
-		least, most = least+l, most+m
+		lo, hi = lo+l, hi+m
 	}
-	if faults > faultsShown {
-		tr.Errorf("and %d connections more", faults-faultsShown)
+	if errCount > errorsShown {
+		tr.Errorf("and %d connections more", errCount-errorsShown)
 	}
-	have, _ := strconv.Atoi(held[sharedKey])
-	if !tr.Failed() && (have < least || have > most) {
-		tr.Errorf("shared counter = %d, want %d to %d", have, least, most)
+	have, _ := strconv.Atoi(stored[sharedKey])
+	if !tr.Failed() && (have < lo || have > hi) {
+		tr.Errorf("shared counter = %d, want %d to %d", have, lo, hi)
 	}
 	for n := range tr.numbers {
 		if n > int64(have) {
@@ -297,7 +297,7 @@ func (tr *trial) recover(srv *process.Server) {
 }
 
 // size compares the number of keys, to find keys that no client wrote.
-func (tr *trial) size(c *wire.Conn) {
+func (tr *campaign) size(c *wire.Conn) {
 	want := int64(0)
 	for _, j := range tr.journals {
 		want += int64(len(j.acked))
@@ -311,7 +311,7 @@ func (tr *trial) size(c *wire.Conn) {
 }
 
 // final reads every key that was ever written, and the TTLs.
-func (tr *trial) final(srv *process.Server) {
+func (tr *campaign) final(srv *process.Server) {
 	c := tr.dial(srv)
 	defer c.Close()
 	for _, j := range tr.journals {
@@ -322,8 +322,8 @@ func (tr *trial) final(srv *process.Server) {
 		for key := range j.touched {
 			keys = append(keys, key)
 		}
-		held := tr.read(c, keys)
-		if _, _, err := j.recovered(func(key string) (string, bool) { v, ok := held[key]; return v, ok }); err != nil {
+		stored := tr.read(c, keys)
+		if _, _, err := j.recovered(func(key string) (string, bool) { v, ok := stored[key]; return v, ok }); err != nil {
 			tr.Error(err)
 		}
 		for key := range j.acked {
@@ -338,8 +338,8 @@ func (tr *trial) final(srv *process.Server) {
 }
 
 // read reads keys in pipelines.
-func (tr *trial) read(c *wire.Conn, keys []string) map[string]string {
-	held := map[string]string{}
+func (tr *campaign) read(c *wire.Conn, keys []string) map[string]string {
+	stored := map[string]string{}
 	for len(keys) > 0 {
 		n := min(readPipeline, len(keys))
 		for _, key := range keys[:n] {
@@ -352,10 +352,10 @@ func (tr *trial) read(c *wire.Conn, keys []string) map[string]string {
 				tr.Fatalf("GET %s: %v", key, err)
 			}
 			if !r.Nil {
-				held[key] = r.Text
+				stored[key] = r.Text
 			}
 		}
 		keys = keys[n:]
 	}
-	return held
+	return stored
 }

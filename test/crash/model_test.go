@@ -179,15 +179,15 @@ func (j *journal) acknowledge(replies []wire.Reply) error {
 // recovered finds the prefixes of the pending steps that explain the server's data, and continues from there. It returns the least and the
 // greatest number of INCRs of the shared counter that the connection can have made since the last recovery. If no prefix explains the data,
 // the error says why.
-func (j *journal) recovered(held func(key string) (string, bool)) (least, most int, err error) {
+func (j *journal) recovered(lookup func(key string) (string, bool)) (lo, hi int, err error) {
 	try, shared := maps.Clone(j.acked), j.sharedOK
 	var found model
 	for i := 0; ; i++ {
-		if len(j.differences(try, held)) == 0 {
+		if len(j.differences(try, lookup)) == 0 {
 			if found == nil {
-				found, least = maps.Clone(try), shared
+				found, lo = maps.Clone(try), shared
 			}
-			most = shared
+			hi = shared
 		}
 		if i == len(j.pending) {
 			break
@@ -198,18 +198,18 @@ func (j *journal) recovered(held func(key string) (string, bool)) (least, most i
 		}
 	}
 	if found == nil {
-		return 0, 0, fmt.Errorf("connection %d: no prefix of the %d unacknowledged steps explains %v", j.id, len(j.pending), j.differences(j.acked, held))
+		return 0, 0, fmt.Errorf("connection %d: no prefix of the %d unacknowledged steps explains %v", j.id, len(j.pending), j.differences(j.acked, lookup))
 	}
 	j.acked, j.pending, j.sharedOK = found, nil, 0
 	clear(j.touched)
-	return least, most, nil
+	return lo, hi, nil
 }
 
 // differences compares the touched keys with the server's data, and returns at most ten differences.
-func (j *journal) differences(want model, held func(string) (string, bool)) []string {
+func (j *journal) differences(want model, lookup func(string) (string, bool)) []string {
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(j.touched)) {
-		got, there := held(key)
+		got, there := lookup(key)
 		value, wanted := want[key]
 		if there != wanted || got != value {
 			out = append(out, fmt.Sprintf("%s: have %q (%t), acknowledged %q (%t)", key, got, there, value, wanted))

@@ -21,7 +21,7 @@ const (
 	noSuchCommand = "NOSUCHCOMMAND"
 )
 
-// run is so many commands made from a seed, from an epoch on.
+// run is a number of commands generated from a seed, starting at an epoch.
 type run struct {
 	seed, epoch uint64
 	commands    int
@@ -42,10 +42,10 @@ var (
 	server   = flag.String("server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 )
 
-// TestDifferential is the promise that a client cannot tell this server from Redis, save where docs/compatibility.md says so.
-func TestDifferential(t *testing.T) { differ(t, *only) }
+// TestDifferential checks that a client cannot tell this server from Redis, except where docs/compatibility.md says so.
+func TestDifferential(t *testing.T) { runDifferential(t, *only) }
 
-// TestDifferentialScripts has the scripts by themselves: they change every type, and may hide in a string what known_test.go allows elsewhere, as a score of -0.
+// TestDifferentialScripts runs scripts separately: they change every type, and may hide in a string a difference that known_test.go allows elsewhere, such as a score of -0.
 func TestDifferentialScripts(t *testing.T) {
 	if *only != "" {
 		t.Skip("-families asks for others")
@@ -53,11 +53,11 @@ func TestDifferentialScripts(t *testing.T) {
 	if peerOf(t, startReal(t)) == valkey9 {
 		t.Skip("Valkey words the errors of scripts differently, and these scripts compute with them")
 	}
-	differ(t, familyScripts)
+	runDifferential(t, familyScripts)
 }
 
-// TestDifferentialBesideLog is the short form of a run in which small requests take the way of large ones.
-func TestDifferentialBesideLog(t *testing.T) {
+// TestDifferentialBackground is the short form of a run in which small requests run in the background like large ones.
+func TestDifferentialBackground(t *testing.T) {
 	needRedis(t)
 	if *server != "redoubt" || *commands > 0 || *against != "redis-server" {
 		t.Skip("flags ask for another run; to send that beside the log, put --large-request-changes 3 into -server")
@@ -72,7 +72,7 @@ func TestDifferentialBesideLog(t *testing.T) {
 	p.epochs(t, p.deck(t), run{1, 0, epochCommands})
 }
 
-func differ(t *testing.T, families string) {
+func runDifferential(t *testing.T, families string) {
 	needRedis(t)
 	p := newPair(t, *server, *pipeline)
 	p.families = families
@@ -96,8 +96,8 @@ func differ(t *testing.T, families string) {
 	}
 }
 
-// TestScoresBehindSort: ZSCAN may write a score otherwise than Redis once SORT has read the sorted set, but not another score.
-func TestScoresBehindSort(t *testing.T) {
+// TestScoresAfterSort: ZSCAN may format a score differently from Redis once SORT has read the sorted set, but the value must be the same.
+func TestScoresAfterSort(t *testing.T) {
 	p := emptyPair(t)
 	scan := call{args: []string{"ZSCAN", "z", "0"}}
 	replies, err := p.both([]string{"ZADD", "z", "138397933716505024", "m"}, []string{"SORT", "z", "BY", "score"}, scan.args)
@@ -110,7 +110,7 @@ func TestScoresBehindSort(t *testing.T) {
 	if _, _, wrong, err := p.scan(scan); wrong != "" || err != nil {
 		t.Errorf("%s %v, want no difference", wrong, err)
 	}
-	if _, err := p.sides[1].do([]string{"ZINCRBY", "z", "16", "m"}); err != nil {
+	if _, err := p.endpoints[1].do([]string{"ZINCRBY", "z", "16", "m"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, wrong, err := p.scan(scan); wrong == "" || err != nil {
@@ -118,8 +118,8 @@ func TestScoresBehindSort(t *testing.T) {
 	}
 }
 
-// TestDumpBehindSort: a dump has the encoding that SORT left, which differs. That is no finding after the servers have exchanged their dumps.
-func TestDumpBehindSort(t *testing.T) {
+// TestDumpAfterSort: a dump has the encoding that SORT left, which differs. That is no finding after the servers have exchanged their dumps.
+func TestDumpAfterSort(t *testing.T) {
 	p := emptyPair(t)
 	// With the lower limit RESTORE keeps the encoding of either dump.
 	if _, err := p.both([]string{"ZADD", "z", "1", "m"}, []string{"SORT", "z", "ALPHA"}, []string{"CONFIG", "SET", "zset-max-listpack-value", "0"}); err != nil {
@@ -139,8 +139,8 @@ func emptyPair(t *testing.T) *pair {
 	needRedis(t)
 	p := newPair(t, *server, *pipeline)
 	p.deck(t)
-	for _, s := range p.sides {
-		if err := s.fresh(setting{proto: 2}); err != nil {
+	for _, s := range p.endpoints {
+		if err := s.reset(setting{proto: 2}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -154,7 +154,7 @@ func needRedis(t *testing.T) {
 	}
 }
 
-// deck is the commands of the families asked for that both servers know. What is left out is said.
+// deck returns the commands of the requested families that both servers know. It logs those that it skips.
 func (p *pair) deck(t *testing.T) deck {
 	t.Helper()
 	wanted := strings.FieldsFunc(p.families, func(r rune) bool { return r == ',' })
@@ -185,7 +185,7 @@ func (p *pair) deck(t *testing.T) deck {
 		}
 		is, asked := answers[name]
 		if !asked {
-			r, err := p.look([]string{"COMMAND", "INFO", strings.ToLower(strings.ReplaceAll(name, " ", "|"))})
+			r, err := p.inspect([]string{"COMMAND", "INFO", strings.ToLower(strings.ReplaceAll(name, " ", "|"))})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -204,21 +204,21 @@ func (p *pair) deck(t *testing.T) deck {
 	return d
 }
 
-// describes says that COMMAND INFO knew the command.
+// describes reports whether COMMAND INFO knew the command.
 func describes(r wire.Reply) bool {
 	return len(r.Elems) == 1 && !r.Elems[0].Nil && len(r.Elems[0].Elems) > 0
 }
 
-// epochs does a run, in pieces that each begin with nothing.
+// epochs executes a run in epochs, each of which starts with no data.
 func (p *pair) epochs(t *testing.T, d deck, r run) {
-	began, told, seed := time.Now(), time.Now(), r.seed
+	began, lastReport, seed := time.Now(), time.Now(), r.seed
 	for i := range uint64((r.commands + epochCommands - 1) / epochCommands) {
 		e := r.epoch + i
 		script := d.script(seed, e, min(r.commands, epochCommands))
-		how := setting{proto: 2 + int(e%2), news: e%3 == 2}
+		how := setting{proto: 2 + int(e%2), compareEvents: e%3 == 2}
 		f, err := p.replay(how, script)
 		if err != nil {
-			t.Fatalf("seed %d, epoch %d: %v\n%s", seed, e, err, p.sides[0].srv.Tail())
+			t.Fatalf("seed %d, epoch %d: %v\n%s", seed, e, err, p.endpoints[0].srv.Tail())
 		}
 		if f != nil && !*small {
 			t.Errorf("seed %d, epoch %d: %s: %s\n  redis: %s\n  here:  %s", seed, e, line(f.call.args), f.what, f.want, f.got)
@@ -227,8 +227,8 @@ func (p *pair) epochs(t *testing.T, d deck, r run) {
 			small, f := p.shrink(how, script, f)
 			t.Fatal(p.report(seed, e, how, len(script), small, f))
 		}
-		if time.Since(told) > slowReport {
-			told = time.Now()
+		if time.Since(lastReport) > slowReport {
+			lastReport = time.Now()
 			t.Logf("seed %d: %d commands in %s", seed, (i+1)*epochCommands, time.Since(began).Round(time.Second))
 		}
 	}

@@ -7,13 +7,13 @@ import (
 
 // command is a line of a table.
 type command struct {
-	line  string // name and arguments in the notation of grammar_test.go
-	law   law    // how replies are compared; 0 is that they are equal
-	often int    // how often beside the others of its family; 0 is 4
-	plain bool   // never spoiled
-	alone bool   // not inside MULTI: a command of the connection
-	// free names a row of known_test.go: not between WATCH and EXEC, since here it may be no change where Redis sees one.
-	free string
+	line         string     // name and arguments in the notation of grammar_test.go
+	comparison   comparison // how replies are compared; 0 means that they must be equal
+	weight       int        // relative frequency within its family; 0 means 4
+	neverMutated bool
+	notInMulti   bool // for commands that affect the connection
+	// notWhenWatched names a row of known_test.go. If it is set, the command is not sent between WATCH and EXEC, because Redis may see a change where this server sees none.
+	notWhenWatched string
 
 	name   string // "OBJECT ENCODING", from line
 	syntax node
@@ -42,8 +42,8 @@ func families() []family {
 			if container(words[0]) && len(words) > 1 && words[1] != "(" {
 				c.name += " " + words[1]
 			}
-			if c.often == 0 {
-				c.often = 4
+			if c.weight == 0 {
+				c.weight = 4
 			}
 			c.syntax = parse(c.line)
 			table[j] = c

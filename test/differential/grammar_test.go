@@ -10,20 +10,20 @@ import (
 // The notation of the tables, close to that of Redis' documentation:
 //
 //	word          a kind of argument from the table of kinds
-//	WORD 17 'word itself
+//	WORD 17 'word a literal
 //	( a | b )     one of them
-//	[ a ]         perhaps
-//	{ a | b | c } options: any of them, in any order, now and then one twice
-//	a+ a*         one or more, none or more; also behind a bracket
+//	[ a ]         optional
+//	{ a | b | c } options: any of them, in any order, occasionally one twice
+//	a+ a*         one or more, none or more; also after a bracket
 //	#word         a number and as many arguments of the kind, as in ZUNION 2 a b
 const syntaxMarks = "()[]{}|"
 
 // node is a piece of a parsed line.
 type node struct {
-	op   byte // 'w' itself, 'k' kind, '#' counted kind, 's' sequence, '(' choice, '[' perhaps, '{' options
-	text string
-	kids []node
-	more byte // 0, '+' or '*'
+	op       byte // 'w' literal, 'k' kind, '#' counted kind, 's' sequence, '(' choice, '[' optional, '{' options
+	text     string
+	children []node
+	repeat   byte // 0, '+' or '*'
 }
 
 // parse reads a line of a table. Errors are mistakes in the table, so they panic.
@@ -44,7 +44,7 @@ type parser struct {
 func (p *parser) sequence() node {
 	n := node{op: 's'}
 	for len(p.words) > 0 && !strings.HasPrefix(p.words[0], "|") && !strings.ContainsAny(p.words[0][:1], ")]}") {
-		n.kids = append(n.kids, p.item())
+		n.children = append(n.children, p.item())
 	}
 	return n
 }
@@ -54,17 +54,17 @@ func (p *parser) item() node {
 	p.words = p.words[1:]
 	var n node
 	if open := strings.IndexByte("([{", word[0]); open >= 0 && len(word) == 1 {
-		n = node{op: word[0], kids: []node{p.sequence()}}
+		n = node{op: word[0], children: []node{p.sequence()}}
 		for len(p.words) > 0 && p.words[0] == "|" {
 			p.words = p.words[1:]
-			n.kids = append(n.kids, p.sequence())
+			n.children = append(n.children, p.sequence())
 		}
 		if len(p.words) == 0 || p.words[0][0] != ")]}"[open] {
 			panic(fmt.Sprintf("differential: a bracket is open in %q", p.line))
 		}
 		word = p.words[0]
 		p.words = p.words[1:]
-		n.more = repeats(word)
+		n.repeat = repeats(word)
 		return n
 	}
 	if word[0] == '\'' {
@@ -74,7 +74,7 @@ func (p *parser) item() node {
 	if n.text == "" { // * and + by themselves
 		return node{op: 'w', text: word}
 	}
-	n.more = repeats(word)
+	n.repeat = repeats(word)
 	if n.text[0] == '#' && len(n.text) > 1 {
 		n.op, n.text = '#', n.text[1:]
 	} else if n.text[0] >= 'a' && n.text[0] <= 'z' {
@@ -93,12 +93,12 @@ func repeats(word string) byte {
 	return 0
 }
 
-// generator makes arguments by chance.
+// generator makes random arguments.
 type generator struct {
 	*rand.Rand
 	counted int             // how many arguments the last #word made
 	inMulti bool            // between MULTI and EXEC, where nothing blocks
-	forever bool            // timeouts are none
+	forever bool            // timeouts are infinite
 	another func() []string // makes a command of any kind
 	called  func() []string // makes one that scripts may call
 }
@@ -109,13 +109,13 @@ func (g *generator) one(of ...string) string { return of[g.IntN(len(of))] }
 
 // emit appends the arguments of a node to dst.
 func (g *generator) emit(dst []string, n *node) []string {
-	for range g.times(n.more) {
+	for range g.times(n.repeat) {
 		dst = g.once(dst, n)
 	}
 	return dst
 }
 
-// times is mostly small; now and then it is enough to change how a collection is kept.
+// times returns a repeat count. It is usually small, and occasionally large enough to change the encoding of a collection.
 func (g *generator) times(more byte) int {
 	n := 1
 	switch {
@@ -153,36 +153,36 @@ func (g *generator) once(dst []string, n *node) []string {
 		}
 		return dst
 	case '(':
-		return g.emit(dst, &n.kids[g.IntN(len(n.kids))])
+		return g.emit(dst, &n.children[g.IntN(len(n.children))])
 	case '[':
 		if g.oneIn(2) {
 			return dst
 		}
-		return g.emit(dst, &n.kids[g.IntN(len(n.kids))])
+		return g.emit(dst, &n.children[g.IntN(len(n.children))])
 	case '{':
-		return g.options(dst, n.kids)
+		return g.options(dst, n.children)
 	}
-	for i := range n.kids {
-		dst = g.emit(dst, &n.kids[i])
+	for i := range n.children {
+		dst = g.emit(dst, &n.children[i])
 	}
 	return dst
 }
 
-// options are each taken with one chance in three, in any order.
-func (g *generator) options(dst []string, kids []node) []string {
-	for _, i := range g.Perm(len(kids)) {
+// options picks each option with a probability of one third, in any order.
+func (g *generator) options(dst []string, children []node) []string {
+	for _, i := range g.Perm(len(children)) {
 		if g.oneIn(3) {
-			dst = g.emit(dst, &kids[i])
+			dst = g.emit(dst, &children[i])
 		}
 		if g.oneIn(60) {
-			dst = g.emit(dst, &kids[g.IntN(len(kids))])
+			dst = g.emit(dst, &children[g.IntN(len(children))])
 		}
 	}
 	return dst
 }
 
-// spoil makes a command wrong in one place, or at least strange.
-func (g *generator) spoil(args []string) []string {
+// mutate makes one part of a command invalid, or at least unusual.
+func (g *generator) mutate(args []string) []string {
 	out := append([]string(nil), args...)
 	i := 0
 	if len(out) > 1 {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Key names. Every type has a few of its own, and all of them meet on the shared ones.
+// Key names. Every type has a few of its own, and all types use the shared ones.
 var (
 	ownKeys = map[string][]string{
 		"string": {"s1", "s2", "s3", "w_1", "w_2", "w_a"},
@@ -15,19 +15,19 @@ var (
 		"list":   {"l1", "l2", "l3"},
 		"set":    {"t1", "t2", "t3"},
 		"zset":   {"z1", "z2", "z3"},
-		"lexset": {"x1", "x2", "x3"}, // one score for all members, so that an order by name is defined; nothing else gets there
+		"lexset": {"x1", "x2", "x3"}, // all members have one score, so the order by name is defined; no other command uses these keys
 		"geo":    {"g1", "g2"},
 		"stream": {"q1", "q2"},
 		"hll":    {"p1", "p2", "p3"},
-		"cached": {"c1", "c2"}, // of which PFCOUNT keeps its result there; nothing but commands of this family gets to see it
+		"cached": {"c1", "c2"}, // PFCOUNT caches its result in these keys in Redis; only commands of this family use them
 	}
 	sharedKeys = []string{"k1", "k2", "", "bin\x00\xff\r\n", "a*[b]?{c}"}
-	// strangers are what a command of one type meets by mistake. Those with a rule of their own are not among them.
-	strangers = []string{"s1", "s2", "b1", "h1", "h2", "l1", "l2", "t1", "t2", "z1", "z2", "g1"}
-	anyKeys   = append(append([]string{"s3", "b2", "h3", "l3", "t3", "z3", "g2", "p1", "p2"}, strangers...), sharedKeys...)
+	// wrongTypeKeys are the keys that a command of another type may get. Keys with special rules are not among them.
+	wrongTypeKeys = []string{"s1", "s2", "b1", "h1", "h2", "l1", "l2", "t1", "t2", "z1", "z2", "g1"}
+	anyKeys       = append(append([]string{"s3", "b2", "h3", "l3", "t3", "z3", "g2", "p1", "p2"}, wrongTypeKeys...), sharedKeys...)
 )
 
-// typed is mostly a key of the type.
+// typed usually picks a key of the type.
 func typed(of string) func(*generator) []string {
 	own := ownKeys[of]
 	return func(g *generator) []string {
@@ -37,7 +37,7 @@ func typed(of string) func(*generator) []string {
 		case n < 92 && of != "hll":
 			return []string{g.one(sharedKeys...)}
 		case n < 97:
-			return []string{g.one(strangers...)}
+			return []string{g.one(wrongTypeKeys...)}
 		}
 		return []string{"none"}
 	}
@@ -48,12 +48,12 @@ func single(f func(*generator) string) func(*generator) []string {
 	return func(g *generator) []string { return []string{f(g)} }
 }
 
-// from is one of a few words; those named twice come twice as often.
+// from picks one of a few words; those named twice are picked twice as often.
 func from(words ...string) func(*generator) []string {
 	return func(g *generator) []string { return []string{g.one(words...)} }
 }
 
-// between is a number of that range, and now and then something at the edge of one.
+// between picks a number in that range, and occasionally one of the edge cases.
 func between(lo, hi int, edges ...string) func(*generator) []string {
 	return func(g *generator) []string {
 		if len(edges) > 0 && g.oneIn(12) {
@@ -93,7 +93,7 @@ var kinds = map[string]func(*generator) []string{
 
 	"value": single(value), "member": single(member), "field": single(field),
 	"little": from("1", "2", "a", "", "1", "2", "a"),
-	"digest": from("65cd25028f98f158", "FB95A7322F5DA314", "e6c632b61e964e1f", "2d06800538d394c2", "zzzzzzzzzzzzzzzz"), // of what little is, and others
+	"digest": from("65cd25028f98f158", "FB95A7322F5DA314", "e6c632b61e964e1f", "2d06800538d394c2", "zzzzzzzzzzzzzzzz"), // digests of the values of "little", and others
 
 	"int": single(integer), "float": single(float), "score": single(score),
 	"weight": between(-9, 9, "0.5", "-2.25", "3.14159", "1e20", "inf", "x"), // scores without -0, which a script could hide in a string: see rowZero
@@ -106,8 +106,8 @@ var kinds = map[string]func(*generator) []string{
 		"4294967296", "9223372036854775807", "9223372036854775808", "-9223372036854775808", "-9223372036854775809", "18446744073709551616",
 		"NX", "XX", "GET", "GT", "LT", "COUNT", "LIMIT", "WITHSCORES", "MATCH", "STORE", "BY", "#", strings.Repeat("9", 40)),
 
-	// Times are past or days away, so that nothing expires while it is looked at, and no two of them meet by chance.
-	"moment":  between(1, 20), // for those that are waited for
+	// Times have passed or are days away, so that nothing expires during a comparison, and no two times coincide by chance.
+	"moment":  between(1, 20), // for deadlines that the test waits for
 	"seconds": between(200_000, 100_000_000, "0", "-1", "9223372036854775", "9223372036854775807", "-9223372036854775808", "x", "1.5"),
 	"millis":  between(200_000_000, 100_000_000_000, "0", "-1", "9223372036854775807", "-9223372036854775808", "x", "1.5"),
 	"unix":    between(33_177_117_400, 33_177_117_430, "0", "1", "-1", "9223372036854775", "9223372036854775807", "x"),
@@ -158,7 +158,7 @@ var kinds = map[string]func(*generator) []string{
 	"payload": single(payload),
 }
 
-// threshold is a directive that decides how collections are kept, or something else that can be compared, and a value for it.
+// threshold picks a directive that affects encodings or something else that can be compared, and a value for it.
 func threshold(g *generator) []string {
 	entries := []string{"0", "1", "4", "8", "16", "16", "64", "512", "-1", "x", "", "1k"}
 	switch g.IntN(10) {
@@ -173,7 +173,7 @@ func threshold(g *generator) []string {
 	case 4:
 		return []string{"hll-sparse-max-bytes", g.one("0", "100", "3000", "16000", "-1", "x")}
 	case 5:
-		return []string{"maxmemory-policy", g.one("noeviction", "allkeys-lru", "volatile-lru", "volatile-ttl", "x")} // between LRU and LFU, Redis takes the one for the other
+		return []string{"maxmemory-policy", g.one("noeviction", "allkeys-lru", "volatile-lru", "volatile-ttl", "x")} // no LFU: after a switch, Redis reads LRU data as LFU data
 	case 6:
 		return []string{g.one("slowlog-max-len", "none", ""), g.one("128", "-1", "x")}
 	}
@@ -197,7 +197,7 @@ func value(g *generator) string {
 	return string(b)
 }
 
-// one24 is the second number once in twenty-four.
+// one24 returns rare once in 24 calls, and otherwise usual.
 func (g *generator) one24(usual, rare int) int {
 	if g.oneIn(24) {
 		return rare
@@ -257,7 +257,7 @@ func float(g *generator) string {
 	return strconv.Itoa(g.IntN(100)) + "." + strconv.Itoa(g.IntN(1000))
 }
 
-// score is mostly one of few, so that ranks tie. None is denormal: reading one leaves ERANGE behind in Redis, which the next SORT takes for its own.
+// score usually picks one of a few scores, so that ranks tie. None is denormal: parsing one leaves ERANGE in errno in Redis, which makes the next SORT fail.
 func score(g *generator) string {
 	switch n := g.IntN(100); {
 	case n < 60:

@@ -10,16 +10,16 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// difference is one that docs/compatibility.md or docs/corner-cases.md tells users of.
+// difference is a known difference that docs/compatibility.md or docs/corner-cases.md documents.
 type difference struct {
-	row    string // the first column there, to the letter
+	row    string // the exact text of the first column there
 	why    string // what this harness does about it
-	family string // with which alone it shows; elsewhere it would be a fault; empty is all
-	// covers says that a pair of replies is this difference. Without it, the generator makes no command that would show it.
+	family string // the only family in which it is allowed; empty means all
+	// covers reports whether a pair of replies is this difference. If it is nil, the generator makes no command that would show it.
 	covers func(args []string, want, got wire.Reply) bool
-	// avoids says that a command would show it in the data. Such a command is not sent.
+	// avoids reports whether a command would cause this difference in the data. Such a command is not sent.
 	avoids func(args []string) bool
-	of     peer // the servers that differ so; 0 is all
+	of     peer // the servers that have this difference; 0 means all
 }
 
 // Rows of docs/compatibility.md or docs/corner-cases.md.
@@ -118,8 +118,7 @@ var differences = []difference{
 		}},
 }
 
-// collatedAlike says that two replies of SORT ALPHA may differ in the order of elements that strcoll, which sees no further than a zero
-// byte, holds for equal. What GET shows of them does not tell, so there the order is not compared at all.
+// collatedAlike reports whether two replies of SORT ALPHA differ only in the order of elements that are equal for strcoll, which stops at a zero byte. The values from GET do not show which elements those are, so with GET the order is not compared at all.
 func collatedAlike(args []string, want, got wire.Reply) bool {
 	has := func(word string) bool {
 		return slices.ContainsFunc(args, func(a string) bool { return strings.EqualFold(a, word) })
@@ -178,7 +177,7 @@ func inOneNotation(r wire.Reply) wire.Reply {
 	return r
 }
 
-// nearlyEqual says that replies are equal but for the last digits of numbers.
+// nearlyEqual reports whether replies are equal except for the last digits of numbers.
 func nearlyEqual(want, got wire.Reply) bool {
 	if want.Kind != got.Kind || len(want.Elems) != len(got.Elems) {
 		return false

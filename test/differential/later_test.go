@@ -63,7 +63,7 @@ var laterDifferences = []difference{
 			return named(args, "SORT", "SORT_RO") && strings.HasPrefix(want.Text, "ERR One or more scores")
 		},
 		avoids: func(args []string) bool { return named(args, "SORT") && has(args, "STORE") && !has(args, "ALPHA") }},
-	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared, and no value or field is given such a deadline", avoids: setsPastDeadline},
+	{of: valkey9, row: "a deadline in the past", why: "the event del is not compared, and no value or field is given such a deadline", avoids: setsElapsedDeadline},
 	{of: valkey9, row: "BITCOUNT with a start and no end", why: "it is an error here", covers: func(args []string, _, got wire.Reply) bool {
 		return named(args, "BITCOUNT") && len(args) == 3 && got.Text == "ERR syntax error"
 	}},
@@ -106,7 +106,7 @@ func isReworded(args []string, want, got wire.Reply) bool {
 	return want.Err() != nil && got.Err() != nil && slices.ContainsFunc(reworded, func(s string) bool { return strings.HasPrefix(want.Text, s) })
 }
 
-func setsPastDeadline(args []string) bool {
+func setsElapsedDeadline(args []string) bool {
 	for i := 2; i < len(args); i++ {
 		isTime := has(args[i-1:i], "EXAT", "PXAT") || i == 2 && named(args, "HPEXPIREAT")
 		isSpan := has(args, "FIELDS") && (has(args[i-1:i], "EX") || i == 2 && named(args, "HEXPIRE"))
@@ -135,7 +135,7 @@ func commonInfo(r wire.Reply) wire.Reply {
 	return r
 }
 
-// sameNumbers says that the replies to a command on sorted sets differ only in how numbers are written.
+// sameNumbers reports whether the replies to a command on sorted sets differ only in how numbers are formatted.
 func sameNumbers(args []string, want, got wire.Reply) bool {
 	return hasScores(args) && canon(asNumbers(want)) == canon(asNumbers(got))
 }

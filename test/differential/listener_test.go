@@ -1,6 +1,6 @@
 package differential
 
-// Commands of a connection that subscribes: replies come in any number, so a PING behind them shows where they end.
+// Commands of a subscribing connection have any number of replies, so a PING after them marks the end.
 
 import (
 	"fmt"
@@ -13,13 +13,13 @@ import (
 
 const (
 	listenerMark = "no more"
-	messageMax   = 20 * time.Second // for messages that redis has told to arrive here
+	messageMax   = 20 * time.Second // time for messages that Redis has sent to arrive from this server too
 )
 
 // listener runs a command on the connection that subscribes.
 func (p *pair) listener(c call) (want, got wire.Reply, wrong string, err error) {
 	var replies [2][]string
-	for i, s := range p.sides {
+	for i, s := range p.endpoints {
 		if s.subscriber == nil {
 			if s.subscriber, err = wire.Dial(s.srv.Addr, startMax); err != nil {
 				return want, got, "", err
@@ -30,7 +30,7 @@ func (p *pair) listener(c call) (want, got wire.Reply, wrong string, err error) 
 		}
 	}
 	for until := time.Now().Add(messageMax); len(replies[1]) < len(replies[0]) && time.Now().Before(until); {
-		more, err := p.sides[1].listenerDo(nil)
+		more, err := p.endpoints[1].listenerDo(nil)
 		if err != nil {
 			return want, got, "", err
 		}
@@ -42,7 +42,7 @@ func (p *pair) listener(c call) (want, got wire.Reply, wrong string, err error) 
 	}
 	theirs, ours := strings.Join(replies[0], "\n"), strings.Join(replies[1], "\n")
 	switch {
-	case name == "HELLO": // tells names and versions
+	case name == "HELLO": // the reply has names and versions
 		return want, got, "", nil
 	case strings.HasSuffix(name, "UNSUBSCRIBE") && len(c.args) == 1: // from all, in an order of its own
 		return want, got, differs(len(replies[0]) != len(replies[1])), nil
@@ -50,7 +50,7 @@ func (p *pair) listener(c call) (want, got wire.Reply, wrong string, err error) 
 	return wire.Reply{Kind: '$', Text: theirs}, wire.Reply{Kind: '$', Text: ours}, differs(theirs != ours), nil
 }
 
-// sortMessages gives messages that came by patterns and stand together one order: which pattern comes first is redis' own affair.
+// sortMessages sorts adjacent messages that were delivered by patterns, because Redis does not specify the order of patterns.
 func sortMessages(replies []string) {
 	pattern := func(s string) bool { return strings.Contains(s, `"pmessage"`) }
 	for i := 0; i < len(replies); i++ {
@@ -64,7 +64,7 @@ func sortMessages(replies []string) {
 }
 
 // listenerDo returns all that comes until the mark.
-func (s *side) listenerDo(args []string) (out []string, err error) {
+func (s *endpoint) listenerDo(args []string) (out []string, err error) {
 	c := s.subscriber
 	c.Deadline(time.Now().Add(replyMax))
 	if args != nil {

@@ -1,7 +1,6 @@
 package differential
 
-// What a look-up leaves behind: keymiss events, and keyspace_hits and keyspace_misses of INFO. Each command that takes keys is run on keys that
-// exist, that do not, and that are of another type, alone and in a transaction.
+// This file compares the side effects of lookups: keymiss events, and keyspace_hits and keyspace_misses in INFO. Each command that takes keys is run on keys that exist, that do not, and that are of another type, both by itself and in a transaction.
 
 import (
 	"errors"
@@ -19,7 +18,7 @@ var lookupKeys = []string{
 	"XADD x 1-1 f v", "XADD x 2-1 f v", "XGROUP CREATE x group 0", "XREADGROUP GROUP group c COUNT 1 STREAMS x >",
 }
 
-// lookupLines are the commands; none is no key.
+// lookupLines are the commands; "none" is a missing key.
 var lookupLines = strings.Split(strings.TrimSpace(`
 GET s; GET none; GET l; GETRANGE s 0 1; GETRANGE none 0 1; GETRANGE none 0 x; SUBSTR none 0 1; STRLEN s; STRLEN none; MGET s none l n
 GETSET s v; GETSET none v; GETSET l v; GETDEL s; GETDEL none; GETDEL l; GETEX s; GETEX none; GETEX none EX 10; GETEX s EX 10; GETEX s PERSIST; GETEX l; GETEX l EX 10; GETEX none EX x
@@ -83,7 +82,7 @@ func (c lookupCase) String() string {
 // lookupChunk is how many cases go in one pipeline.
 const lookupChunk = 40
 
-// TestLookups compares what look-ups leave behind with redis-server.
+// TestLookups compares the side effects of lookups with those in redis-server.
 func TestLookups(t *testing.T) {
 	needRedis(t)
 	p := newPair(t, *server, *pipeline)
@@ -98,8 +97,8 @@ func TestLookups(t *testing.T) {
 		}
 	}
 	p.lookupsCover(t, cases)
-	for _, s := range p.sides {
-		if err := errors.Join(s.fresh(setting{proto: 2, news: true}), s.tellMisses()); err != nil {
+	for _, s := range p.endpoints {
+		if err := errors.Join(s.reset(setting{proto: 2, compareEvents: true}), s.enableMissEvents()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -116,12 +115,12 @@ func TestLookups(t *testing.T) {
 // lookupsCover fails unless every command on keys that both servers know is among the cases.
 func (p *pair) lookupsCover(t *testing.T, cases []lookupCase) {
 	t.Helper()
-	list, err := p.look([]string{"COMMAND", "LIST"})
+	list, err := p.inspect([]string{"COMMAND", "LIST"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range list[1][0].Elems {
-		r, err := p.look([]string{"COMMAND", "INFO", name.Text})
+		r, err := p.inspect([]string{"COMMAND", "INFO", name.Text})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -141,29 +140,29 @@ func (p *pair) lookupsCover(t *testing.T, cases []lookupCase) {
 	}
 }
 
-// tellMisses adds keymiss to what the side tells.
-func (s *side) tellMisses() error {
+// enableMissEvents adds keymiss to the events that the server sends.
+func (s *endpoint) enableMissEvents() error {
 	s.control.Deadline(time.Now().Add(replyMax))
-	_, err := s.control.Do("CONFIG", "SET", "notify-keyspace-events", newsClasses+"m")
+	_, err := s.control.Do("CONFIG", "SET", "notify-keyspace-events", eventClasses+"m")
 	return err
 }
 
-// commands are the case's own between those that make its keys and those that ask what it left.
+// commands returns the case's command, preceded by those that create its keys and followed by those that read its side effects.
 func (c lookupCase) commands() (list [][]string) {
 	list = append(list, []string{"FLUSHALL"})
 	for _, key := range lookupKeys {
 		list = append(list, strings.Fields(key))
 	}
-	list = append(list, []string{"CONFIG", "RESETSTAT"}, []string{"PUBLISH", newsMark, "x"})
+	list = append(list, []string{"CONFIG", "RESETSTAT"}, []string{"PUBLISH", eventMark, "x"})
 	if c.queued {
 		list = append(list, []string{"MULTI"}, c.args, []string{"EXEC"})
 	} else {
 		list = append(list, c.args)
 	}
-	return append(list, []string{"INFO", "stats"}, []string{"UNWATCH"}, []string{"PUBLISH", newsMark, "x"})
+	return append(list, []string{"INFO", "stats"}, []string{"UNWATCH"}, []string{"PUBLISH", eventMark, "x"})
 }
 
-// lookups runs cases and says what each left behind, on both sides.
+// lookups runs cases and returns the side effects of each, on both servers.
 func (p *pair) lookups(t *testing.T, cases []lookupCase) (want, got []string) {
 	t.Helper()
 	var all [][]string
@@ -175,7 +174,7 @@ func (p *pair) lookups(t *testing.T, cases []lookupCase) (want, got []string) {
 		t.Fatal(err)
 	}
 	var left [2][]string
-	for i, s := range p.sides {
+	for i, s := range p.endpoints {
 		end := 0
 		for _, c := range cases {
 			end += len(c.commands())

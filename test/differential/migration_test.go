@@ -14,24 +14,23 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// TestDifferentialMigration sends random commands to the other server alone. All that it makes of them must arrive here: in its copy and its stream for
-// replicas, in its append-only file, and in that file rewritten as commands.
+// TestDifferentialMigration sends random commands only to the other server. The resulting data must arrive here in three ways: by replication, from its append-only file, and from that file rewritten as commands.
 func TestDifferentialMigration(t *testing.T) {
 	needRedis(t)
 	p := newPair(t, *server, *pipeline)
-	d, old := p.deck(t), p.sides[0]
+	d, old := p.deck(t), p.endpoints[0]
 	d.blocking = nil
-	d.cards = slices.DeleteFunc(d.cards, func(c *command) bool { return c.alone || c.law.passes() || c.law == listener })
+	d.cards = slices.DeleteFunc(d.cards, func(c *command) bool { return c.notInMulti || c.comparison.awaitsExpiry() || c.comparison == listener })
 	p.known = append(p.known, difference{covers: func(args []string, _, _ wire.Reply) bool { return named(args, "OBJECT") }}) // a replica of Redis has other encodings too
 	old.must(t, "CONFIG SET repl-diskless-sync-delay 0 auto-aof-rewrite-percentage 0 appendfsync no")
-	if err := old.fresh(setting{proto: 2}); err != nil {
+	if err := old.reset(setting{proto: 2}); err != nil {
 		t.Fatal(err)
 	}
 	for e := range uint64(max(*commands/epochCommands, 3)) {
 		old.play(t, d.script(cmp.Or(*seed, 1), e, epochCommands))
 		if e == 0 {
 			old.must(t, "CONFIG SET appendonly yes")
-			p.sides[1].must(t, "REPLICAOF 127.0.0.1 "+strconv.Itoa(old.port))
+			p.endpoints[1].must(t, "REPLICAOF 127.0.0.1 "+strconv.Itoa(old.port))
 		}
 		p.caughtUp(t)
 		p.sameData(t, "following, epoch "+strconv.FormatUint(e, 10))
@@ -44,13 +43,13 @@ func TestDifferentialMigration(t *testing.T) {
 	}
 }
 
-// TestDifferentialOnce: an entry that a producer has sent to the old server is a duplicate here.
-func TestDifferentialOnce(t *testing.T) {
+// TestDifferentialIdempotency: an entry that a producer has sent to the old server is a duplicate here.
+func TestDifferentialIdempotency(t *testing.T) {
 	if peerOf(t, startReal(t)) != redis8 {
 		t.Skip("only Redis 8.6 and later have IDMP: see -against")
 	}
 	p := newPair(t, *server, *pipeline)
-	old := p.sides[0]
+	old := p.endpoints[0]
 	old.must(t, "CONFIG SET repl-diskless-sync-delay 0")
 	ids := map[string]string{}
 	send := func(producer string) {
@@ -61,7 +60,7 @@ func TestDifferentialOnce(t *testing.T) {
 	}
 	again := func(how string) {
 		for line, want := range ids {
-			if got := p.sides[1].must(t, line).Text; got != want {
+			if got := p.endpoints[1].must(t, line).Text; got != want {
 				t.Errorf("%s: %s = %s, want %s", how, line, got, want)
 			}
 		}
@@ -70,11 +69,11 @@ func TestDifferentialOnce(t *testing.T) {
 	old.must(t, "XCFGSET s IDMP-DURATION 5000")
 	send("early")
 	old.must(t, "CONFIG SET appendonly yes")
-	p.sides[1].must(t, "REPLICAOF 127.0.0.1 "+strconv.Itoa(old.port))
+	p.endpoints[1].must(t, "REPLICAOF 127.0.0.1 "+strconv.Itoa(old.port))
 	p.caughtUp(t)
 	send("late")
 	p.caughtUp(t)
-	p.sides[1].must(t, "REPLICAOF NO ONE")
+	p.endpoints[1].must(t, "REPLICAOF NO ONE")
 	again("following")
 	for _, form := range []string{"the append-only file", "the rewritten file"} {
 		p.startFromFiles(t)
@@ -84,7 +83,7 @@ func TestDifferentialOnce(t *testing.T) {
 	}
 }
 
-func (s *side) must(t *testing.T, line string) wire.Reply {
+func (s *endpoint) must(t *testing.T, line string) wire.Reply {
 	t.Helper()
 	s.control.Deadline(time.Now().Add(replyMax))
 	r, err := s.control.Do(strings.Fields(line)...)
@@ -95,7 +94,7 @@ func (s *side) must(t *testing.T, line string) wire.Reply {
 }
 
 // info returns a field of INFO.
-func (s *side) info(t *testing.T, field string) string {
+func (s *endpoint) info(t *testing.T, field string) string {
 	t.Helper()
 	_, rest, _ := strings.Cut(s.must(t, "INFO").Text, "\n"+field+":")
 	value, _, _ := strings.Cut(rest, "\r")
@@ -103,11 +102,11 @@ func (s *side) info(t *testing.T, field string) string {
 }
 
 // play sends a script, whatever the replies are.
-func (s *side) play(t *testing.T, script []step) {
+func (s *endpoint) play(t *testing.T, script []step) {
 	t.Helper()
 	for _, c := range slices.Concat(script...) {
 		if named(c.args, "BITFIELD") && slices.ContainsFunc(c.args, func(a string) bool { return strings.EqualFold(a, "FAIL") }) {
-			continue // if all its writes fail, Redis still makes or lengthens the key, and tells neither its replicas nor its file
+			continue // if all its writes fail, Redis still creates or extends the key, but does not propagate that
 		}
 		if _, err := s.do(c.args); err != nil {
 			t.Fatalf("%s: %v", line(c.args), err)
@@ -129,18 +128,18 @@ func await(t *testing.T, what string, done func() bool) {
 func (p *pair) caughtUp(t *testing.T) {
 	t.Helper()
 	await(t, "following", func() bool {
-		here := p.sides[1]
+		here := p.endpoints[1]
 		if fault := here.info(t, "master_link_error"); fault != "" {
 			t.Fatal(fault)
 		}
-		return here.info(t, "master_link_status") == "up" && here.info(t, "slave_repl_offset") == p.sides[0].info(t, "master_repl_offset")
+		return here.info(t, "master_link_status") == "up" && here.info(t, "slave_repl_offset") == p.endpoints[0].info(t, "master_repl_offset")
 	})
 }
 
 // startFromFiles replaces our server by one that begins with the other's append-only file.
 func (p *pair) startFromFiles(t *testing.T) {
 	t.Helper()
-	old, here := p.sides[0], p.sides[1]
+	old, here := p.endpoints[0], p.endpoints[1]
 	await(t, "the rewrite", func() bool {
 		return old.info(t, "aof_rewrite_scheduled") == "0" && old.info(t, "aof_rewrite_in_progress") == "0"
 	})

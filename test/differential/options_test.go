@@ -20,14 +20,14 @@ var unsentOptions = map[string]string{
 	"XINFO STREAM|FULL": "shows times and how a server packs entries", "XINFO STREAM|COUNT": "goes with FULL alone",
 }
 
-// TestOptionsAreSent: every word that Redis' own documentation knows as an option of a command that is sent, is sent now and then.
+// TestOptionsAreSent checks that every option in Redis' documentation of a tested command is sent at least occasionally.
 func TestOptionsAreSent(t *testing.T) {
 	docs := redisDocs(t)
 	d := newDeck(families(), func(string) bool { return true })
 	sent := map[string]map[string]bool{}
 	for _, s := range d.script(1, 0, 200_000) {
 		for _, c := range s {
-			if c.spec == nil || c.spoiled {
+			if c.spec == nil || c.mutated {
 				continue
 			}
 			words := sent[c.spec.name]

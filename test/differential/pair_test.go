@@ -13,19 +13,19 @@ import (
 
 const (
 	startMax = time.Minute
-	replyMax = 3 * time.Minute // for a pipeline; a server that stalls longer fails the test. Beside a benchmark everything takes its time
+	replyMax = 3 * time.Minute // for a pipeline; generous, because the machine may be running a benchmark
 )
 
 // redisCommand keeps nothing on disk, so that it is quick.
 func redisCommand() string { return *against + " --port {port} --dir {dir} --save '' --appendonly no" }
 
-// directives make collections change how they are kept long before they are large. Scripts change them.
+// directives make collections change their encoding long before they are large. Scripts change them.
 var directives = []string{"hash-max-listpack-entries", "16", "hash-max-listpack-value", "48", "set-max-intset-entries", "16",
 	"zset-max-listpack-entries", "16", "zset-max-listpack-value", "48", "list-max-listpack-size", "16", "list-compress-depth", "0",
 	"hll-sparse-max-bytes", "3000", "maxmemory-policy", "noeviction", "slowlog-max-len", "128"}
 
-// side is one of the two servers and a connection to it.
-type side struct {
+// endpoint is one of the two servers and a connection to it.
+type endpoint struct {
 	name    string
 	command string
 	like70  bool // configured to keep no set in a listpack, so that encodings and SSCAN can be compared with Redis 7.0
@@ -37,24 +37,24 @@ type side struct {
 
 	proto      int
 	clients    []*wire.Conn // those that wait
-	news       *wire.Conn   // receives notifications; nil if they are not compared
+	events     *wire.Conn   // receives notifications; nil if they are not compared
 	subscriber *wire.Conn   // the one that channels are subscribed on
 }
 
 // setting is how an epoch is run.
 type setting struct {
-	proto int
-	news  bool // notifications are compared
+	proto         int
+	compareEvents bool // notifications are compared
 }
 
-// pair is redis first, ours second.
+// pair holds both servers: Redis first, and ours second.
 type pair struct {
-	sides    [2]*side
-	peer     peer
-	pipeline int
-	families string       // the families taken, with commas between; empty is those that the peer takes
-	known    []difference // that can show with the families chosen
-	apart    bool         // in this step a client was served here that redis let wait, so what was told of it differs too
+	endpoints [2]*endpoint
+	peer      peer
+	pipeline  int
+	families  string       // the selected families, separated by commas; empty means those that the peer supports
+	known     []difference // those that can occur with the selected families
+	diverged  bool         // in this step a client was served here but not by Redis, so the events differ too
 }
 
 // newPair starts both servers.
@@ -70,8 +70,8 @@ func newPair(t *testing.T, server string, pipeline int) *pair {
 	}
 	p := &pair{pipeline: pipeline}
 	for i, name := range []string{"redis", "here"} {
-		s := &side{name: name, command: []string{redisCommand(), command}[i], dir: t.TempDir()}
-		p.sides[i] = s
+		s := &endpoint{name: name, command: []string{redisCommand(), command}[i], dir: t.TempDir()}
+		p.endpoints[i] = s
 		if s.port, err = process.FreePort(); err == nil {
 			err = s.start()
 		}
@@ -80,27 +80,27 @@ func newPair(t *testing.T, server string, pipeline int) *pair {
 		}
 		t.Cleanup(func() { s.srv.Kill() })
 	}
-	p.peer = peerOf(t, p.sides[0])
-	p.sides[1].like70 = p.peer == redis70 && server != "redis"
-	if err := p.sides[1].configure(); err != nil {
+	p.peer = peerOf(t, p.endpoints[0])
+	p.endpoints[1].like70 = p.peer == redis70 && server != "redis"
+	if err := p.endpoints[1].configure(); err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-func (s *side) start() (err error) {
+func (s *endpoint) start() (err error) {
 	if s.srv, err = process.Start(s.command, s.port, s.dir, startMax); err != nil {
 		return err
 	}
 	if s.control, err = wire.Dial(s.srv.Addr, startMax); err != nil {
 		return err
 	}
-	s.news = nil
+	s.events = nil
 	return s.configure()
 }
 
 // configure sets what scripts may have changed.
-func (s *side) configure() error {
+func (s *endpoint) configure() error {
 	s.control.Deadline(time.Now().Add(replyMax))
 	request := append([]string{"CONFIG", "SET"}, directives...)
 	if s.like70 {
@@ -112,8 +112,8 @@ func (s *side) configure() error {
 	return nil
 }
 
-// fresh gives the side an empty keyspace and a new connection; a server that has died is started again.
-func (s *side) fresh(how setting) error {
+// reset gives the side an empty keyspace and a new connection; a server that has died is started again.
+func (s *endpoint) reset(how setting) error {
 	select {
 	case <-s.srv.Done():
 		if err := s.start(); err != nil {
@@ -132,7 +132,7 @@ func (s *side) fresh(how setting) error {
 	if err := s.configure(); err != nil {
 		return err
 	}
-	if err := s.listen(how.news); err != nil {
+	if err := s.listen(how.compareEvents); err != nil {
 		return err
 	}
 	s.proto = how.proto
@@ -156,7 +156,7 @@ func (s *side) fresh(how setting) error {
 }
 
 // do sends one command and returns its reply; its error is the connection's.
-func (s *side) do(args []string) (wire.Reply, error) {
+func (s *endpoint) do(args []string) (wire.Reply, error) {
 	s.conn.Deadline(time.Now().Add(replyMax))
 	s.conn.Append(args...)
 	if err := s.conn.Flush(); err != nil {
@@ -167,36 +167,36 @@ func (s *side) do(args []string) (wire.Reply, error) {
 }
 
 // lost names the side whose connection was lost.
-func (s *side) lost(err error) error {
+func (s *endpoint) lost(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &lostError{side: s.name, err: err}
+	return &lostError{endpoint: s.name, err: err}
 }
 
 // lostError is a connection that ended or a reply that did not come in time.
 type lostError struct {
-	side string
-	err  error
+	endpoint string
+	err      error
 }
 
-func (e *lostError) Error() string { return e.side + " does not answer: " + e.err.Error() }
+func (e *lostError) Error() string { return e.endpoint + " does not answer: " + e.err.Error() }
 
 func (e *lostError) Unwrap() error { return e.err }
 
 // both sends the commands to both servers, which work at the same time, and returns the replies of each. On an error these are those
 // that came before it.
 func (p *pair) both(commands ...[]string) (replies [2][]wire.Reply, err error) {
-	return p.through(func(s *side) *wire.Conn { return s.conn }, commands)
+	return p.through(func(s *endpoint) *wire.Conn { return s.conn }, commands)
 }
 
-// look is both, on the connections that look at the state.
-func (p *pair) look(commands ...[]string) (replies [2][]wire.Reply, err error) {
-	return p.through(func(s *side) *wire.Conn { return s.control }, commands)
+// inspect is like both, but uses the control connections.
+func (p *pair) inspect(commands ...[]string) (replies [2][]wire.Reply, err error) {
+	return p.through(func(s *endpoint) *wire.Conn { return s.control }, commands)
 }
 
-func (p *pair) through(of func(*side) *wire.Conn, commands [][]string) (replies [2][]wire.Reply, err error) {
-	for _, s := range p.sides {
+func (p *pair) through(of func(*endpoint) *wire.Conn, commands [][]string) (replies [2][]wire.Reply, err error) {
+	for _, s := range p.endpoints {
 		c := of(s)
 		c.Deadline(time.Now().Add(replyMax))
 		for _, args := range commands {
@@ -206,7 +206,7 @@ func (p *pair) through(of func(*side) *wire.Conn, commands [][]string) (replies 
 			return replies, s.lost(err)
 		}
 	}
-	for i, s := range p.sides {
+	for i, s := range p.endpoints {
 		for range commands {
 			r, err := of(s).Read()
 			if err != nil {

@@ -18,7 +18,7 @@ const (
 	later = redis74 | redis8 | valkey9
 )
 
-func peerOf(t *testing.T, s *side) peer {
+func peerOf(t *testing.T, s *endpoint) peer {
 	t.Helper()
 	r, err := s.control.Do("INFO", "server")
 	switch {
@@ -34,7 +34,7 @@ func peerOf(t *testing.T, s *side) peer {
 	return redis70
 }
 
-// takes says whether a family is sent unless -families names others.
+// takes reports whether a family is sent by default, when -families is not given.
 func (p peer) takes(family string) bool {
 	switch family {
 	case familyNewer, familyNewerStreams:
@@ -47,7 +47,7 @@ func (p peer) takes(family string) bool {
 
 func allDifferences() []difference { return slices.Concat(differences, laterDifferences) }
 
-// withConsumer puts XGROUP CREATECONSUMER in front of a command that names a consumer: see rowConsumer.
+// withConsumer puts XGROUP CREATECONSUMER before a command that names a consumer: see rowConsumer.
 func withConsumer(c call) step {
 	create := func(key, group, consumer string) step {
 		return step{{args: []string{"XGROUP", "CREATECONSUMER", key, group, consumer}}, c}
@@ -61,12 +61,12 @@ func withConsumer(c call) step {
 	return step{c}
 }
 
-// named says that a command has one of the names.
+// named reports whether a command has one of the names.
 func named(args []string, names ...string) bool {
 	return slices.Contains(names, strings.ToUpper(args[0]))
 }
 
-// has says that a command has one of the words.
+// has reports whether a command has one of the words.
 func has(args []string, words ...string) bool {
 	return slices.ContainsFunc(args, func(a string) bool { return slices.Contains(words, strings.ToUpper(a)) })
 }

@@ -11,25 +11,25 @@ import (
 
 const iterationsMax = 100_000 // of one SCAN; more is a cursor that does not come back to 0
 
-// steer runs a step whose replies decide what is sent next. It returns what is wrong, or "".
-func (p *pair) steer(c call) (want, got wire.Reply, wrong string, err error) {
-	switch c.law() {
+// runInteractive runs a step whose replies decide what is sent next. It returns what is wrong, or "".
+func (p *pair) runInteractive(c call) (want, got wire.Reply, wrong string, err error) {
+	switch c.comparison() {
 	case scan:
 		return p.scan(c)
 	case exchange:
 		return p.exchange(c)
-	case lapse:
-		return p.lapse(c)
-	case guarded:
-		return p.guarded(c)
+	case expiring:
+		return p.runExpiring(c)
+	case watchedExpiring:
+		return p.runWatchedExpiring(c)
 	case listener:
 		return p.listener(c)
 	}
-	return p.chance(c)
+	return p.checkRandomChoice(c)
 }
 
-// holder is what lists the members that a command chooses from, and how many elements make one of its choices.
-func holder(args []string) (list []string, width int) {
+// listingCommand returns the command that lists the members from which a command chooses, and the number of reply elements per choice.
+func listingCommand(args []string) (list []string, width int) {
 	switch name := strings.ToUpper(args[0]); {
 	case name == "RANDOMKEY":
 		return []string{"KEYS", "*"}, 1
@@ -47,10 +47,9 @@ func holder(args []string) (list []string, width int) {
 	return []string{"SMEMBERS", args[1]}, 1
 }
 
-// chance holds what each server chose to the laws: it was there, it is as much as asked for, and nothing comes twice that must not. What the
-// one has popped is then popped from the other.
-func (p *pair) chance(c call) (want, got wire.Reply, wrong string, err error) {
-	list, width := holder(c.args)
+// checkRandomChoice checks what each server chose: the members existed, their number is right, and there are no forbidden duplicates. It then makes the popped members the same on both servers.
+func (p *pair) checkRandomChoice(c call) (want, got wire.Reply, wrong string, err error) {
+	list, width := listingCommand(c.args)
 	all, err := p.both(list, c.args)
 	if err != nil {
 		return want, got, "", err
@@ -74,20 +73,20 @@ func (p *pair) chance(c call) (want, got wire.Reply, wrong string, err error) {
 	}
 	repeats := len(c.args) > 2 && strings.HasPrefix(c.args[2], "-")
 	for i, reply := range []wire.Reply{want, got} {
-		there := chunks(all[i][0], width)
+		available := chunks(all[i][0], width)
 		chosen := chunks(reply, width)
 		if reply.Elems == nil && !reply.Nil && reply.Kind == '$' {
 			chosen = []string{canon(reply)}
 		}
-		if wrong := lawful(there, chosen, repeats); wrong != "" {
-			return want, got, p.sides[i].name + ": " + wrong, nil
+		if wrong := checkChoice(available, chosen, repeats); wrong != "" {
+			return want, got, p.endpoints[i].name + ": " + wrong, nil
 		}
 	}
 	if len(want.Elems) != len(got.Elems) {
 		return want, got, "not as many", nil
 	}
 	if strings.EqualFold(c.args[0], "SPOP") {
-		err = p.level(c.args[1], want, got)
+		err = p.syncPopped(c.args[1], want, got)
 	}
 	return want, got, "", err
 }
@@ -99,9 +98,9 @@ func differs(yes bool) string {
 	return ""
 }
 
-func lawful(there, chosen []string, repeats bool) string {
+func checkChoice(available, chosen []string, repeats bool) string {
 	for i, m := range chosen {
-		if !slices.Contains(there, m) {
+		if !slices.Contains(available, m) {
 			return fmt.Sprintf("%s was not there", m)
 		}
 		if !repeats && slices.Contains(chosen[:i], m) {
@@ -111,9 +110,8 @@ func lawful(there, chosen []string, repeats bool) string {
 	return ""
 }
 
-// level makes ours hold what redis holds: what ours popped and redis did not comes back, and the other way round. What comes back comes
-// first, so that the set never becomes empty and keeps its deadline.
-func (p *pair) level(key string, want, got wire.Reply) error {
+// syncPopped makes our set equal to that of Redis: it adds back what only ours popped, and removes what only Redis popped. It adds first, so that the set never becomes empty and keeps its deadline.
+func (p *pair) syncPopped(key string, want, got wire.Reply) error {
 	words := func(r wire.Reply) (out []string) {
 		if r.Kind == '$' && !r.Nil {
 			return []string{r.Text}
@@ -131,20 +129,19 @@ func (p *pair) level(key string, want, got wire.Reply) error {
 	if len(back) == 0 {
 		return nil // as many were popped on each side, so there is nothing to take away either
 	}
-	if _, err := p.sides[1].do(append([]string{"SADD", key}, back...)); err != nil {
+	if _, err := p.endpoints[1].do(append([]string{"SADD", key}, back...)); err != nil {
 		return err
 	}
-	if _, err := p.sides[1].do(append([]string{"SREM", key}, away...)); err != nil {
+	if _, err := p.endpoints[1].do(append([]string{"SREM", key}, away...)); err != nil {
 		return err
 	}
-	return p.levelEncoding(key)
+	return p.syncEncoding(key)
 }
 
-// levelEncoding makes ours an intset if redis' is one: it makes a new set of a few that are left, and chance decides whether these are
-// integers.
-func (p *pair) levelEncoding(key string) error {
+// syncEncoding makes our set an intset if that of Redis is one. Redis builds a new set when few members are left, and it is random whether those are all integers.
+func (p *pair) syncEncoding(key string) error {
 	var encoding [2]string
-	for i, s := range p.sides {
+	for i, s := range p.endpoints {
 		r, err := s.do([]string{"OBJECT", "ENCODING", key})
 		if err != nil {
 			return err
@@ -154,14 +151,14 @@ func (p *pair) levelEncoding(key string) error {
 	if encoding[0] != "intset" || encoding[1] == "intset" {
 		return nil
 	}
-	deadline, err := p.sides[1].do([]string{"PEXPIRETIME", key})
+	deadline, err := p.endpoints[1].do([]string{"PEXPIRETIME", key})
 	if err != nil {
 		return err
 	}
-	if _, err := p.sides[1].do([]string{"SUNIONSTORE", key, key}); err != nil || deadline.Int < 0 {
+	if _, err := p.endpoints[1].do([]string{"SUNIONSTORE", key, key}); err != nil || deadline.Int < 0 {
 		return err
 	}
-	_, err = p.sides[1].do([]string{"PEXPIREAT", key, fmt.Sprint(deadline.Int)})
+	_, err = p.endpoints[1].do([]string{"PEXPIREAT", key, fmt.Sprint(deadline.Int)})
 	return err
 }
 
@@ -184,7 +181,7 @@ func (p *pair) scan(c call) (want, got wire.Reply, wrong string, err error) {
 	}
 	var found [2][]string
 	var last [2]wire.Reply
-	for i, s := range p.sides {
+	for i, s := range p.endpoints {
 		args := slices.Clone(c.args)
 		for n := 0; ; n++ {
 			r, err := s.do(args)
@@ -250,7 +247,7 @@ func (p *pair) exchangeOnce(c call) (want, got wire.Reply, wrong string, err err
 		return want, got, differs(canon(want) != canon(got)), nil
 	}
 	var replies [2]wire.Reply
-	for i, s := range p.sides {
+	for i, s := range p.endpoints {
 		deadline := wire.Reply{}
 		if replies[0].Err() != nil { // the other server has refused the dump, so its key keeps its deadline
 			if deadline, err = s.do([]string{"PEXPIRETIME", c.args[1]}); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-const stateEvery = 1000 // steps between two comparisons of everything that is held
+const stateEvery = 1000 // steps between two comparisons of all data
 
 // finding is a difference that is not in the list of known ones.
 type finding struct {
@@ -21,17 +21,17 @@ type finding struct {
 // replay runs a script from an empty keyspace and returns the first difference. An error is one of the harness or of redis; a server
 // of ours that does not answer is a finding.
 func (p *pair) replay(how setting, script []step) (*finding, error) {
-	for _, s := range p.sides {
-		if err := s.fresh(how); err != nil {
+	for _, s := range p.endpoints {
+		if err := s.reset(how); err != nil {
 			return nil, err
 		}
 	}
 	for from := 0; from < len(script); {
 		to := p.batch(script, from)
-		p.apart = false
+		p.diverged = false
 		f, err := p.run(script, from, to)
-		if err == nil && f == nil && how.news {
-			f, err = p.compareNews(to-1, !p.apart && (!script[from].steers() || hasWaiters(script[from])))
+		if err == nil && f == nil && how.compareEvents {
+			f, err = p.compareEvents(to-1, !p.diverged && (!script[from].isInteractive() || hasWaiters(script[from])))
 		}
 		if err == nil && f == nil && (to == len(script) || to/stateEvery > from/stateEvery) {
 			f, err = p.compareState()
@@ -40,20 +40,20 @@ func (p *pair) replay(how setting, script []step) (*finding, error) {
 			}
 		}
 		if f != nil || err != nil {
-			return p.judge(f, err, to-1)
+			return p.classifyError(f, err, to-1)
 		}
 		from = to
 	}
 	return nil, nil
 }
 
-// judge turns the loss of our server into a finding.
-func (p *pair) judge(f *finding, err error, at int) (*finding, error) {
+// classifyError turns the loss of our server into a finding.
+func (p *pair) classifyError(f *finding, err error, at int) (*finding, error) {
 	var lost *lostError
-	if errors.As(err, &lost) && lost.side == p.sides[1].name {
-		select { // a connection that was lost because the server died is worth its last words
-		case <-p.sides[1].srv.Done():
-			return &finding{at: at, what: err.Error() + "\n" + p.sides[1].srv.Tail()}, nil
+	if errors.As(err, &lost) && lost.endpoint == p.endpoints[1].name {
+		select { // if the server died, include its last output
+		case <-p.endpoints[1].srv.Done():
+			return &finding{at: at, what: err.Error() + "\n" + p.endpoints[1].srv.Tail()}, nil
 		default:
 		}
 		return &finding{at: at, what: err.Error()}, nil
@@ -63,11 +63,11 @@ func (p *pair) judge(f *finding, err error, at int) (*finding, error) {
 
 // batch returns the end of the steps from the given one that can go in one pipeline.
 func (p *pair) batch(script []step, from int) int {
-	if script[from].steers() {
+	if script[from].isInteractive() {
 		return from + 1
 	}
 	to, commands := from, 0
-	for to < len(script) && !script[to].steers() && (to == from || commands+len(script[to]) <= p.pipeline) {
+	for to < len(script) && !script[to].isInteractive() && (to == from || commands+len(script[to]) <= p.pipeline) {
 		commands += len(script[to])
 		to++
 	}
@@ -79,9 +79,9 @@ func (p *pair) run(script []step, from, to int) (*finding, error) {
 	if hasWaiters(script[from]) {
 		return p.wait(script[from], from)
 	}
-	if script[from].steers() {
+	if script[from].isInteractive() {
 		c := script[from][0]
-		want, got, wrong, err := p.steer(c)
+		want, got, wrong, err := p.runInteractive(c)
 		if err != nil || wrong == "" || p.documented(c.args, want, got) {
 			return nil, err
 		}
@@ -94,7 +94,7 @@ func (p *pair) run(script []step, from, to int) (*finding, error) {
 		}
 	}
 	replies, err := p.both(commands...)
-	// What came before a connection was lost may say more than the loss.
+	// The replies before a lost connection may explain more than the loss itself.
 	want, got := replies[0], replies[1]
 	for i := from; i < to; i++ {
 		n := min(len(script[i]), len(want), len(got))
@@ -110,7 +110,7 @@ func (p *pair) run(script []step, from, to int) (*finding, error) {
 	return nil, err
 }
 
-// compare holds the replies of a step to the laws of its commands; those of queued commands are elements of EXEC's.
+// compare checks the replies of a step with the comparisons of its commands. The replies of queued commands are elements of EXEC's reply.
 func (p *pair) compare(s step, want, got []wire.Reply) *finding {
 	var queued []call
 	for i, c := range s {
@@ -139,10 +139,10 @@ func (p *pair) compare(s step, want, got []wire.Reply) *finding {
 }
 
 func (p *pair) difference(c call, want, got wire.Reply) *finding {
-	if p.peer != redis70 && c.law() != equal && hasScores(c.args) {
+	if p.peer != redis70 && c.comparison() != equal && hasScores(c.args) {
 		want, got = asNumbers(want), asNumbers(got)
 	}
-	if c.law().same(want, got) || p.documented(c.args, want, got) {
+	if c.comparison().same(want, got) || p.documented(c.args, want, got) {
 		return nil
 	}
 	return &finding{call: c, what: "replies differ", want: shown(want), got: shown(got)}

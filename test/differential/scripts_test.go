@@ -11,16 +11,16 @@ const familyScripts = "scripts"
 
 // A script is a few statements over what the libraries give and what commands reply. It has no loop without an end, and no table that lists its keys by address.
 var scriptCommands = []command{
-	{line: "EVAL script 0", often: 30, plain: true},
-	{line: "EVAL script #key", often: 8, plain: true},
-	{line: "EVAL script #key value+", often: 12, plain: true},
-	{line: "EVAL luaerror 0", often: 4, plain: true},
-	{line: "EVALSHA sha 0", often: 1, plain: true},
-	{line: "SCRIPT EXISTS sha+", often: 1, plain: true},
-	{line: "SET string value", often: 4},
-	{line: "HSET hash ( field value )+", often: 4},
-	{line: "RPUSH list value+", often: 4},
-	{line: "ZADD zset ( weight member )+", often: 4, plain: true},
+	{line: "EVAL script 0", weight: 30, neverMutated: true},
+	{line: "EVAL script #key", weight: 8, neverMutated: true},
+	{line: "EVAL script #key value+", weight: 12, neverMutated: true},
+	{line: "EVAL luaerror 0", weight: 4, neverMutated: true},
+	{line: "EVALSHA sha 0", weight: 1, neverMutated: true},
+	{line: "SCRIPT EXISTS sha+", weight: 1, neverMutated: true},
+	{line: "SET string value", weight: 4},
+	{line: "HSET hash ( field value )+", weight: 4},
+	{line: "RPUSH list value+", weight: 4},
+	{line: "ZADD zset ( weight member )+", weight: 4, neverMutated: true},
 }
 
 // calledLines are commands whose replies are the same in both, in this order.

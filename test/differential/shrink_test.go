@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-const shrinkMax = time.Minute // after which a script is short enough
+const shrinkMax = time.Minute // time limit for shrinking a script
 
 // without leaves out as many items as it can while fails holds: halves first, then smaller parts, then one by one (delta debugging).
 func without[T any](items []T, fails func([]T) bool) []T {
@@ -91,7 +91,7 @@ func shrinkArguments(s step, at int, try func(step) bool) step {
 	}
 	put := func(args []string) step {
 		out := slices.Clone(s)
-		out[at] = call{args: append([]string{c.args[0]}, args...), spec: c.spec, spoiled: true}
+		out[at] = call{args: append([]string{c.args[0]}, args...), spec: c.spec, mutated: true}
 		return out
 	}
 	args := without(c.args[1:], func(args []string) bool {
@@ -105,13 +105,13 @@ func shrinkArguments(s step, at int, try func(step) bool) step {
 func paste(how setting, script []step) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "HELLO %d\nFLUSHALL\n", how.proto)
-	if how.news {
-		fmt.Fprintf(&b, "CONFIG SET notify-keyspace-events %s\n", newsClasses)
+	if how.compareEvents {
+		fmt.Fprintf(&b, "CONFIG SET notify-keyspace-events %s\n", eventClasses)
 	}
 	for _, s := range script {
 		for _, c := range s {
-			if c.on > 0 {
-				fmt.Fprintf(&b, "(client %d, SELECT %s) ", c.on, c.db)
+			if c.client > 0 {
+				fmt.Fprintf(&b, "(client %d, SELECT %s) ", c.client, c.db)
 			}
 			b.WriteString(line(c.args) + "\n")
 		}

@@ -12,7 +12,7 @@ const databases = 3 // that scripts use
 
 // content is what shows all of a value, by type.
 var content = map[string]struct {
-	law  law
+	law  comparison
 	args func(key string) []string
 }{
 	"string": {equal, func(key string) []string { return []string{"GET", key} }},
@@ -35,7 +35,7 @@ func (p *pair) compareState() (*finding, error) {
 
 func (p *pair) compareDatabase(db int) (*finding, error) {
 	in := fmt.Sprintf("database %d: ", db)
-	r, err := p.look([]string{"SELECT", strconv.Itoa(db)}, []string{"KEYS", "*"}, []string{"DBSIZE"})
+	r, err := p.inspect([]string{"SELECT", strconv.Itoa(db)}, []string{"KEYS", "*"}, []string{"DBSIZE"})
 	if err != nil {
 		return nil, err
 	}
@@ -60,24 +60,24 @@ func (p *pair) compareDatabase(db int) (*finding, error) {
 		}
 	}
 	looks := []struct {
-		law  func(i int) law
+		law  func(i int) comparison
 		args func(i int) []string
 	}{
-		{func(i int) law { return content[types[0][i].Text].law }, func(i int) []string {
+		{func(i int) comparison { return content[types[0][i].Text].law }, func(i int) []string {
 			if c, ok := content[types[0][i].Text]; ok {
 				return c.args(keys[i])
 			}
 			return []string{"TYPE", keys[i]}
 		}},
-		{func(int) law { return near }, func(i int) []string { return []string{"PEXPIRETIME", keys[i]} }},
-		{func(int) law { return equal }, func(i int) []string { return []string{"OBJECT", "ENCODING", keys[i]} }},
+		{func(int) comparison { return near }, func(i int) []string { return []string{"PEXPIRETIME", keys[i]} }},
+		{func(int) comparison { return equal }, func(i int) []string { return []string{"OBJECT", "ENCODING", keys[i]} }},
 	}
 	for _, l := range looks {
 		var commands [][]string
 		for i := range keys {
 			commands = append(commands, l.args(i))
 		}
-		r, err := p.look(commands...)
+		r, err := p.inspect(commands...)
 		if err != nil {
 			return nil, err
 		}
@@ -96,5 +96,5 @@ func (p *pair) askEach(keys []string, args func(key string) []string) ([2][]wire
 	for _, key := range keys {
 		commands = append(commands, args(key))
 	}
-	return p.look(commands...)
+	return p.inspect(commands...)
 }

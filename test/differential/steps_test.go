@@ -11,32 +11,34 @@ import (
 type call struct {
 	args    []string
 	spec    *command // nil for MULTI and the like
-	spoiled bool
-	loose   bool   // its reply is not compared but for its shape
-	on      int    // the client that waits for it; 0 is the connection of the script
+	mutated bool
+	loose   bool   // only the shape of its reply is compared
+	client  int    // the client that waits for it; 0 is the connection of the script
 	db      string // of that client
 }
 
-// law is that of the table, save for spoiled commands whose results may have no order any more: SORT BY a word without a star.
-func (c call) law() law {
+// comparison returns the one from the table, except for mutated commands whose results may have lost their order, such as SORT BY a word without a star.
+func (c call) comparison() comparison {
 	switch {
 	case c.loose:
 		return shape
 	case c.spec == nil:
 		return equal
-	case c.spoiled && (strings.HasPrefix(c.spec.name, "SORT") || strings.HasPrefix(c.spec.name, "GEO")):
+	case c.mutated && (strings.HasPrefix(c.spec.name, "SORT") || strings.HasPrefix(c.spec.name, "GEO")):
 		return shape
-	case c.spoiled && container(strings.Fields(c.spec.name)[0]): // may have become another of its commands
+	case c.mutated && container(strings.Fields(c.spec.name)[0]): // may have become another of its commands
 		return shape
 	}
-	return c.spec.law
+	return c.spec.comparison
 }
 
 // step is what must stay together: one command, or a transaction from WATCH to EXEC.
 type step []call
 
-// steers says that the step cannot be in a pipeline.
-func (s step) steers() bool { return len(s) == 1 && s[0].law().steers() || hasWaiters(s) }
+// isInteractive reports whether the step cannot be in a pipeline.
+func (s step) isInteractive() bool {
+	return len(s) == 1 && s[0].comparison().isInteractive() || hasWaiters(s)
+}
 
 // deck is the commands to choose from.
 type deck struct {
@@ -57,7 +59,7 @@ func newDeck(of []family, known func(name string) bool) deck {
 			if !known(c.name) {
 				continue
 			}
-			for range c.often {
+			for range c.weight {
 				d.cards = append(d.cards, c)
 			}
 			if slices.Contains(blockingNames, c.name) {
@@ -98,11 +100,11 @@ func (d deck) script(seed, epoch uint64, n int) []step {
 	return out
 }
 
-// one is one command, with what has to stand before it.
+// one returns one command, with any commands that must precede it.
 func (d deck) one(g *generator, in where) step {
 	c := d.call(g, in)
 	if strings.HasPrefix(strings.ToUpper(c.args[0]), "SORT") {
-		// Redis takes an ERANGE that any command left in errno for one of its own numbers. A cursor that can be read clears it.
+		// Redis mistakes an ERANGE that an earlier command left in errno for an error in its own numbers. Parsing a valid cursor clears it.
 		return step{{args: []string{"SCAN", "0", "COUNT", "1"}, loose: true}, c}
 	}
 	if d.peer&later != 0 {
@@ -111,35 +113,35 @@ func (d deck) one(g *generator, in where) step {
 	return step{c}
 }
 
-// where says what may be around a command.
+// where describes the context in which a command is sent.
 type where uint8
 
 const (
-	watched where = 1 << iota // between WATCH and EXEC
-	queued                    // between MULTI and EXEC
-	beside                    // while others wait
+	watched     where = 1 << iota // between WATCH and EXEC
+	queued                        // between MULTI and EXEC
+	withWaiters                   // while others wait
 )
 
-// call is one command, spoiled now and then.
+// call returns one command, which is occasionally mutated.
 func (d deck) call(g *generator, in where) call {
 	for {
 		c := d.cards[g.IntN(len(d.cards))]
-		if in != 0 && (c.alone || c.law.steers()) || in&watched != 0 && c.free != "" {
+		if in != 0 && (c.notInMulti || c.comparison.isInteractive()) || in&watched != 0 && c.notWhenWatched != "" {
 			continue
 		}
 		g.inMulti = in&queued != 0
 		args := g.emit(nil, &c.syntax)
-		spoiled := !c.plain && g.oneIn(16)
-		if spoiled {
-			args = g.spoil(args)
+		mutated := !c.neverMutated && g.oneIn(16)
+		if mutated {
+			args = g.mutate(args)
 		}
-		if !c.law.passes() && harmful(args, in&queued != 0) {
+		if !c.comparison.awaitsExpiry() && harmful(args, in&queued != 0) {
 			continue
 		}
 		if d.avoids(args) {
 			continue
 		}
-		return call{args: args, spec: c, spoiled: spoiled}
+		return call{args: args, spec: c, mutated: mutated}
 	}
 }
 
@@ -147,7 +149,7 @@ func (d deck) avoids(args []string) bool {
 	return slices.ContainsFunc(d.known, func(x difference) bool { return x.avoids != nil && x.avoids(args) })
 }
 
-// transaction is a few commands in MULTI, perhaps behind WATCH and commands that may touch what is watched.
+// transaction returns a few commands in MULTI, possibly after WATCH and commands that may touch the watched keys.
 func (d deck) transaction(g *generator) step {
 	word := func(args ...string) call { return call{args: args} }
 	var s step
@@ -190,7 +192,7 @@ func (d deck) transaction(g *generator) step {
 	return append(s, word("EXEC"))
 }
 
-// harmful says that a command would make the comparison depend on time, block it, or fill the memory: spoiled commands may.
+// harmful reports whether a command would make the comparison depend on time, block it, or fill the memory. Mutated commands may do so.
 func harmful(args []string, inMulti bool) bool {
 	if inMulti && len(args) == 4 && (strings.EqualFold(args[0], "ZRANK") || strings.EqualFold(args[0], "ZREVRANK")) {
 		return true // one argument too many ends a transaction there; here it is an option of a later version
@@ -253,7 +255,7 @@ func within(text string, lo, hi int64) bool {
 	return err == nil && n >= lo && n <= hi
 }
 
-// waits says that the text is a timeout of more than a moment.
+// waits reports whether the text is a timeout long enough to block the test.
 func waits(timeout string) bool {
 	f, err := strconv.ParseFloat(timeout, 64)
 	return err == nil && (f == 0 || f > 0.01)

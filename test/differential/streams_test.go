@@ -8,34 +8,34 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// Ids are few and small, so that they meet. None is left to the clock.
+// IDs are few and small, so that they collide. None depends on the clock.
 var streamCommands = []command{
-	{line: "XADD stream newid ( field little )+", often: 30},
-	{line: "XADD stream { NOMKSTREAM | MAXLEN [ '= ] count | MINID [ '= ] entryid } newid ( field little )+", often: 8},
-	{line: "XDEL stream entryid+", often: 6},
-	{line: "XTRIM stream ( MAXLEN [ '= ] count | MINID [ '= ] entryid )", often: 2},
+	{line: "XADD stream newid ( field little )+", weight: 30},
+	{line: "XADD stream { NOMKSTREAM | MAXLEN [ '= ] count | MINID [ '= ] entryid } newid ( field little )+", weight: 8},
+	{line: "XDEL stream entryid+", weight: 6},
+	{line: "XTRIM stream ( MAXLEN [ '= ] count | MINID [ '= ] entryid )", weight: 2},
 	{line: "XLEN stream"},
-	{line: "XRANGE stream rangeid rangeid [ COUNT count ]", often: 8},
-	{line: "XREVRANGE stream rangeid rangeid [ COUNT count ]", often: 6},
-	{line: "XREAD { COUNT count } STREAMS stream readid", often: 6},
-	{line: "XREAD { COUNT count } STREAMS stream stream readid readid", often: 2},
-	{line: "XSETID stream entryid { ENTRIESADDED reads | MAXDELETEDID entryid }", often: 1},
-	{line: "XGROUP CREATE stream group readid { MKSTREAM | ENTRIESREAD reads }", often: 10},
-	{line: "XGROUP SETID stream group readid [ ENTRIESREAD reads ]", often: 2},
-	{line: "XGROUP DESTROY stream group", often: 1},
-	{line: "XGROUP CREATECONSUMER stream group consumer", often: 1},
-	{line: "XGROUP DELCONSUMER stream group consumer", often: 1},
-	{line: "XREADGROUP GROUP group consumer { COUNT count | NOACK } STREAMS stream groupid", often: 24},
-	{line: "XACK stream group entryid+", often: 10},
-	{line: "XPENDING stream group", often: 8},
-	{line: "XPENDING stream group [ IDLE 0 ] rangeid rangeid count [ consumer ]", law: near, often: 8},
-	{line: "XCLAIM stream group consumer 0 entryid+ { IDLE 1000 | RETRYCOUNT count | FORCE | JUSTID | LASTID entryid }", often: 10},
-	{line: "XAUTOCLAIM stream group consumer 0 rangeid { COUNT count | JUSTID }", often: 6},
-	{line: "XINFO GROUPS stream", often: 4},
-	{line: "XINFO STREAM stream", often: 4},
-	{line: "DEL stream", often: 1},
-	{line: "COPY stream stream [ REPLACE ]", often: 1},
-	{line: "DUMP stream", law: exchange, often: 2},
+	{line: "XRANGE stream rangeid rangeid [ COUNT count ]", weight: 8},
+	{line: "XREVRANGE stream rangeid rangeid [ COUNT count ]", weight: 6},
+	{line: "XREAD { COUNT count } STREAMS stream readid", weight: 6},
+	{line: "XREAD { COUNT count } STREAMS stream stream readid readid", weight: 2},
+	{line: "XSETID stream entryid { ENTRIESADDED reads | MAXDELETEDID entryid }", weight: 1},
+	{line: "XGROUP CREATE stream group readid { MKSTREAM | ENTRIESREAD reads }", weight: 10},
+	{line: "XGROUP SETID stream group readid [ ENTRIESREAD reads ]", weight: 2},
+	{line: "XGROUP DESTROY stream group", weight: 1},
+	{line: "XGROUP CREATECONSUMER stream group consumer", weight: 1},
+	{line: "XGROUP DELCONSUMER stream group consumer", weight: 1},
+	{line: "XREADGROUP GROUP group consumer { COUNT count | NOACK } STREAMS stream groupid", weight: 24},
+	{line: "XACK stream group entryid+", weight: 10},
+	{line: "XPENDING stream group", weight: 8},
+	{line: "XPENDING stream group [ IDLE 0 ] rangeid rangeid count [ consumer ]", comparison: near, weight: 8},
+	{line: "XCLAIM stream group consumer 0 entryid+ { IDLE 1000 | RETRYCOUNT count | FORCE | JUSTID | LASTID entryid }", weight: 10},
+	{line: "XAUTOCLAIM stream group consumer 0 rangeid { COUNT count | JUSTID }", weight: 6},
+	{line: "XINFO GROUPS stream", weight: 4},
+	{line: "XINFO STREAM stream", weight: 4},
+	{line: "DEL stream", weight: 1},
+	{line: "COPY stream stream [ REPLACE ]", weight: 1},
+	{line: "DUMP stream", comparison: exchange, weight: 2},
 }
 
 func entryID(g *generator) string {
@@ -94,7 +94,7 @@ func withoutFields(r wire.Reply, names ...string) wire.Reply {
 	return r
 }
 
-// infoBut covers replies of XINFO that differ in some fields alone.
+// infoBut covers replies of XINFO that differ only in some fields.
 func infoBut(names ...string) func(args []string, want, got wire.Reply) bool {
 	return func(args []string, want, got wire.Reply) bool {
 		return strings.EqualFold(args[0], "XINFO") && canon(withoutFields(want, names...)) == canon(withoutFields(got, names...))

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	waitersMax = 3
-	servedMax  = time.Minute // for a client that redis has served to be served here
-	lookAgain  = 200 * time.Microsecond
+	waitersMax   = 3
+	servedMax    = time.Minute // for a client that redis has served to be served here
+	pollInterval = 200 * time.Microsecond
 )
 
 // blockingNames are the commands that may wait.
 var blockingNames = []string{"BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP"}
 
-// bringers are commands that serve waiting clients, beside those chosen by chance.
-var bringers = parseAll("LPUSH list value+", "RPUSH list value+", "ZADD zset ( score member )+", "LMOVE list list LEFT RIGHT", "RPOPLPUSH list list",
+// unblockingCommands are commands that serve waiting clients, in addition to the random ones.
+var unblockingCommands = parseAll("LPUSH list value+", "RPUSH list value+", "ZADD zset ( score member )+", "LMOVE list list LEFT RIGHT", "RPOPLPUSH list list",
 	"RENAME list list", "RENAME zset zset", "COPY list list { REPLACE | DB db }", "COPY zset zset { REPLACE | DB db }", "MOVE list 1", "MOVE zset 1", "SWAPDB 0 1",
 	"SORT set ALPHA STORE list", "ZUNIONSTORE zset 1 zset", "ZRANGESTORE zset zset 0 -1", "GEOADD zset lon lat member", "RESTORE list 0 payload REPLACE",
 	"LINSERT list AFTER member value", "ZINCRBY zset score member", "DEL list", "SET list value", "EXPIRE list 300000")
@@ -30,7 +30,7 @@ var bringers = parseAll("LPUSH list value+", "RPUSH list value+", "ZADD zset ( s
 func parseAll(lines ...string) []*command {
 	var all []*command
 	for _, l := range lines {
-		all = append(all, &command{line: l, name: strings.Fields(l)[0], plain: true})
+		all = append(all, &command{line: l, name: strings.Fields(l)[0], neverMutated: true})
 	}
 	return all
 }
@@ -54,26 +54,26 @@ func (d deck) waiting(g *generator) step {
 
 func waitsForSeveral(c call) bool {
 	if named(c.args, "BLMPOP", "BZMPOP") {
-		return c.on > 0 && c.args[2] != "1"
+		return c.client > 0 && c.args[2] != "1"
 	}
-	return c.on > 0 && len(c.args) > 3 && !moves(c)
+	return c.client > 0 && len(c.args) > 3 && !moves(c)
 }
 
-// feedsSeveral says that the client, when it is served, fills a list that another waits for beside others.
+// feedsSeveral reports whether the client, when it is served, fills a list that is one of several keys that another client waits for.
 func (s step) feedsSeveral(c call) bool {
-	return c.on > 0 && moves(c) && slices.ContainsFunc(s, func(w call) bool {
-		return w.on > 0 && !moves(w) && len(w.args) > 3 && slices.Contains(w.args[1:], c.args[2])
+	return c.client > 0 && moves(c) && slices.ContainsFunc(s, func(w call) bool {
+		return w.client > 0 && !moves(w) && len(w.args) > 3 && slices.Contains(w.args[1:], c.args[2])
 	})
 }
 
-// feedsAnother says that the client, when it is served, fills a list that another waits for.
+// feedsAnother reports whether the client, when it is served, fills a list that another waits for.
 func (s step) feedsAnother(c call) bool {
-	return c.on > 0 && moves(c) && slices.ContainsFunc(s, func(w call) bool {
-		return w.on > 0 && w.on != c.on && slices.Contains(w.args[1:], c.args[2])
+	return c.client > 0 && moves(c) && slices.ContainsFunc(s, func(w call) bool {
+		return w.client > 0 && w.client != c.client && slices.Contains(w.args[1:], c.args[2])
 	})
 }
 
-// moves says that the waiting command has a list to pop from and one to push to.
+// moves reports whether the waiting command has a list to pop from and one to push to.
 func moves(c call) bool { return c.spec.name == "BLMOVE" || c.spec.name == "BRPOPLPUSH" }
 
 func (d deck) waitingOnce(g *generator) (_ step, several bool) {
@@ -86,7 +86,7 @@ func (d deck) waitingOnce(g *generator) (_ step, several bool) {
 		args := g.emit(nil, &c.syntax)
 		g.forever = false
 		several = several || len(args) > 3 && !moves(call{spec: c})
-		waiters = append(waiters, call{args: args, spec: c, on: i + 1, db: g.one("0", "0", "0", "1")})
+		waiters = append(waiters, call{args: args, spec: c, client: i + 1, db: g.one("0", "0", "0", "1")})
 		empty = append(empty, args[1:]...)
 	}
 	if g.oneIn(2) {
@@ -98,18 +98,18 @@ func (d deck) waitingOnce(g *generator) (_ step, several bool) {
 		case 0:
 			s = append(s, d.transaction(g)...)
 		case 1:
-			s = append(s, d.one(g, beside)...)
+			s = append(s, d.one(g, withWaiters)...)
 		case 2:
-			s = append(s, call{args: []string{"MULTI"}}, d.bringer(g), d.bringer(g), call{args: []string{"EXEC"}})
+			s = append(s, call{args: []string{"MULTI"}}, d.unblockingCall(g), d.unblockingCall(g), call{args: []string{"EXEC"}})
 		default:
-			s = append(s, d.bringer(g))
+			s = append(s, d.unblockingCall(g))
 		}
 	}
 	return s, several
 }
 
-func (d deck) bringer(g *generator) call {
-	c := bringers[g.IntN(len(bringers))]
+func (d deck) unblockingCall(g *generator) call {
+	c := unblockingCommands[g.IntN(len(unblockingCommands))]
 	if c.syntax.op == 0 {
 		n := parse(c.line)
 		return call{args: g.emit(nil, &n), spec: c}
@@ -123,14 +123,14 @@ type client struct {
 	id    string
 	reply chan wire.Reply // one of no kind if the connection ended
 
-	args  []string
-	db    string
-	typ   string // of the keys that can serve it
-	other bool   // while it waited, one of its keys was of another type
+	args         []string
+	db           string
+	typ          string // of the keys that can serve it
+	sawOtherType bool   // while it waited, one of its keys was of another type
 }
 
 // begin sends a command on a connection of its own.
-func (s *side) begin(c call) (*client, error) {
+func (s *endpoint) begin(c call) (*client, error) {
 	conn, err := wire.Dial(s.srv.Addr, startMax)
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (s *side) begin(c call) (*client, error) {
 }
 
 // settled waits until the client waits or was answered, and says whether it waits.
-func (s *side) settled(w *client) (waits bool, err error) {
+func (s *endpoint) settled(w *client) (waits bool, err error) {
 	until := time.Now().Add(servedMax)
 	for time.Now().Before(until) {
 		if len(w.reply) > 0 {
@@ -185,7 +185,7 @@ func (s *side) settled(w *client) (waits bool, err error) {
 		select {
 		case r := <-w.reply:
 			w.reply <- r
-		case <-time.After(lookAgain):
+		case <-time.After(pollInterval):
 		}
 	}
 	return false, s.lost(fmt.Errorf("neither blocked nor answered"))
@@ -194,7 +194,7 @@ func (s *side) settled(w *client) (waits bool, err error) {
 var errGone = fmt.Errorf("a client that waited has lost its connection")
 
 // finish unblocks the client if it is waiting still, and says whether it was.
-func (s *side) finish(w *client, how string) (r wire.Reply, waited bool, err error) {
+func (s *endpoint) finish(w *client, how string) (r wire.Reply, waited bool, err error) {
 	s.control.Deadline(time.Now().Add(replyMax))
 	u, err := s.control.Do("CLIENT", "UNBLOCK", w.id, how)
 	if err != nil {
@@ -214,14 +214,14 @@ func (s *side) finish(w *client, how string) (r wire.Reply, waited bool, err err
 // wait runs such a step.
 func (p *pair) wait(s step, at int) (*finding, error) {
 	defer func() {
-		for _, x := range p.sides {
+		for _, x := range p.endpoints {
 			x.closeClients()
 		}
 	}()
 	var clients [2][]*client
 	var calls []call
 	for i := 0; i < len(s); {
-		if s[i].on == 0 {
+		if s[i].client == 0 {
 			end := unit(s, i)
 			f, err := p.plainCalls(s[i:end], at)
 			if f == nil && err == nil {
@@ -233,7 +233,7 @@ func (p *pair) wait(s step, at int) (*finding, error) {
 			i = end
 			continue
 		}
-		for j, x := range p.sides {
+		for j, x := range p.endpoints {
 			w, err := x.begin(s[i])
 			if err == nil {
 				_, err = x.settled(w)
@@ -247,7 +247,7 @@ func (p *pair) wait(s step, at int) (*finding, error) {
 		i++
 	}
 	for i, c := range calls {
-		if f, err := p.part(c, clients[0][i], clients[1][i], []string{"TIMEOUT", "ERROR"}[i%2]); f != nil || err != nil {
+		if f, err := p.finishWaiter(c, clients[0][i], clients[1][i], []string{"TIMEOUT", "ERROR"}[i%2]); f != nil || err != nil {
 			if f != nil {
 				f.at = at
 			}
@@ -257,15 +257,14 @@ func (p *pair) wait(s step, at int) (*finding, error) {
 	return nil, nil
 }
 
-// unit is the end of what begins there: a command, or a transaction from WATCH or MULTI to its end. What comes behind is sent when those
-// that are served have been: here they may be served a moment later than the reply to what served them.
+// unit returns the end of the unit that starts at from: a command, or a transaction from WATCH or MULTI to its end. The next unit is sent only after the unblocked clients have their replies, because here they may be served slightly after the reply to the command that served them.
 func unit(s step, from int) int {
 	name := strings.ToUpper(s[from].args[0])
 	if name != "WATCH" && name != "MULTI" {
 		return from + 1
 	}
 	end := from + 1
-	for end < len(s) && s[end].on == 0 && !slices.Contains([]string{"EXEC", "DISCARD"}, strings.ToUpper(s[end-1].args[0])) {
+	for end < len(s) && s[end].client == 0 && !slices.Contains([]string{"EXEC", "DISCARD"}, strings.ToUpper(s[end-1].args[0])) {
 		end++
 	}
 	return end
@@ -273,15 +272,15 @@ func unit(s step, from int) int {
 
 // serve waits until the clients served on one side are served here.
 func (p *pair) serve(clients [2][]*client) error {
-	pause := time.NewTicker(lookAgain)
+	pause := time.NewTicker(pollInterval)
 	defer pause.Stop()
 	for i, theirs := range clients[0] {
-		waits, err := p.sides[0].settled(theirs)
+		waits, err := p.endpoints[0].settled(theirs)
 		if err != nil {
 			return err
 		}
 		if waits {
-			err = p.sides[0].note(theirs)
+			err = p.endpoints[0].checkKeyTypes(theirs)
 		}
 		if err != nil {
 			return err
@@ -293,9 +292,9 @@ func (p *pair) serve(clients [2][]*client) error {
 	return nil
 }
 
-// note finds out whether a key that the client waits for is of a type that cannot serve it. When such a value is replaced by one that can,
+// checkKeyTypes finds out whether a key that the client waits for is of a type that cannot serve it. When such a value is replaced by one that can,
 // as RENAME does, redis does not see it.
-func (s *side) note(w *client) error {
+func (s *endpoint) checkKeyTypes(w *client) error {
 	s.control.Deadline(time.Now().Add(replyMax))
 	s.control.Append("SELECT", w.db)
 	for _, key := range w.args[1:] {
@@ -309,7 +308,7 @@ func (s *side) note(w *client) error {
 		if err != nil {
 			return s.lost(err)
 		}
-		w.other = w.other || i > 0 && r.Text != "none" && r.Text != w.typ
+		w.sawOtherType = w.sawOtherType || i > 0 && r.Text != "none" && r.Text != w.typ
 	}
 	return nil
 }
@@ -329,13 +328,13 @@ func (p *pair) plainCalls(s step, at int) (*finding, error) {
 	return nil, err
 }
 
-// part ends the waiting of a client on both sides.
-func (p *pair) part(c call, theirs, ours *client, how string) (*finding, error) {
-	want, waited, err := p.sides[0].finish(theirs, how)
+// finishWaiter ends the waiting of a client on both sides.
+func (p *pair) finishWaiter(c call, theirs, ours *client, how string) (*finding, error) {
+	want, waited, err := p.endpoints[0].finish(theirs, how)
 	if err != nil {
 		return nil, err
 	}
-	if !waited { // was served: here it may be on its way
+	if !waited { // Redis served the client; here the reply may still be on its way
 		select {
 		case r := <-ours.reply:
 			ours.reply <- r
@@ -343,30 +342,32 @@ func (p *pair) part(c call, theirs, ours *client, how string) (*finding, error) 
 			return &finding{call: c, what: "was served there, and waits here", want: shown(want), got: "nothing"}, nil
 		}
 	}
-	got, waitedHere, err := p.sides[1].finish(ours, how)
+	got, waitedHere, err := p.endpoints[1].finish(ours, how)
 	if err != nil {
 		return nil, err
 	}
-	if waited && !waitedHere && theirs.other { // docs/compatibility.md: from here on both hold something else
-		p.apart = true
+	if waited && !waitedHere && theirs.sawOtherType { // see docs/compatibility.md: from here on the servers have different data
+		p.diverged = true
 		_, err := p.both([]string{"FLUSHALL"})
 		return nil, err
 	}
 	if f := p.difference(c, want, got); f != nil {
-		f.what = fmt.Sprintf("client %d got something else", c.on)
+		f.what = fmt.Sprintf("client %d got something else", c.client)
 		return f, nil
 	}
 	if waited != waitedHere {
-		return &finding{call: c, what: fmt.Sprintf("client %d waited there: %t, here: %t", c.on, waited, waitedHere), want: shown(want), got: shown(got)}, nil
+		return &finding{call: c, what: fmt.Sprintf("client %d waited there: %t, here: %t", c.client, waited, waitedHere), want: shown(want), got: shown(got)}, nil
 	}
 	return nil, nil
 }
 
-func (s *side) closeClients() {
+func (s *endpoint) closeClients() {
 	for _, c := range s.clients {
 		c.Close()
 	}
 	s.clients = s.clients[:0]
 }
 
-func hasWaiters(s step) bool { return slices.ContainsFunc(s, func(c call) bool { return c.on > 0 }) }
+func hasWaiters(s step) bool {
+	return slices.ContainsFunc(s, func(c call) bool { return c.client > 0 })
+}

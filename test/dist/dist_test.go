@@ -22,18 +22,18 @@ import (
 
 const readyMax = time.Minute
 
-// place is where one node of a file runs in the test. Its names and ports are replaced by ports of the loopback interface.
-type place struct {
+// localNode is one node of a manifest, as the test runs it. Its names and ports are replaced by ports of the loopback interface.
+type localNode struct {
 	port, metrics int
 	dir           string
 	args          []string
 	server        *process.Server
 }
 
-// places finds ports and folders for nodes.
-func places(t *testing.T, n int) []*place {
+// newLocalNodes finds ports and folders for nodes.
+func newLocalNodes(t *testing.T, n int) []*localNode {
 	t.Helper()
-	var all []*place
+	var all []*localNode
 	for range n {
 		port, err := process.FreePort()
 		if err != nil {
@@ -43,14 +43,13 @@ func places(t *testing.T, n int) []*place {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, &place{port: port, metrics: metrics, dir: t.TempDir()})
+		all = append(all, &localNode{port: port, metrics: metrics, dir: t.TempDir()})
 	}
 	return all
 }
 
-// local returns a node's arguments with the file's addresses, folders and ports replaced by those of its place. host returns the name of node
-// i.
-func (p *place) local(all []*place, args []string, host func(i int) string, replace ...string) {
+// local sets a node's arguments, with the manifest's addresses, folders and ports replaced by the node's own. host returns the name of node i.
+func (p *localNode) local(all []*localNode, args []string, host func(i int) string, replace ...string) {
 	pairs := append(replace, "/data", p.dir, "9121", strconv.Itoa(p.metrics))
 	for i, other := range all {
 		pairs = append(pairs, host(i)+":6379", fmt.Sprintf("127.0.0.1:%d", other.port))
@@ -86,7 +85,7 @@ func inImage(t *testing.T, args []string) []string {
 	return append(entry[1:], args...)
 }
 
-func (p *place) start(t *testing.T, program string) {
+func (p *localNode) start(t *testing.T, program string) {
 	t.Helper()
 	s, err := process.Launch(program, p.port, p.dir, p.args...)
 	if err != nil {
@@ -112,7 +111,7 @@ func await(t *testing.T, what string, there func() error) {
 }
 
 // probe sends a readiness probe as the manifest does.
-func (p *place) probe(path string) error {
+func (p *localNode) probe(path string) error {
 	client := http.Client{Timeout: time.Second}
 	r, err := client.Get(fmt.Sprintf("http://127.0.0.1:%d%s", p.metrics, path))
 	if err != nil {
@@ -127,7 +126,7 @@ func (p *place) probe(path string) error {
 }
 
 // do runs a command, with a password if there is one.
-func (p *place) do(password string, args ...string) (string, error) {
+func (p *localNode) do(password string, args ...string) (string, error) {
 	c, err := wire.Dial(fmt.Sprintf("127.0.0.1:%d", p.port), readyMax)
 	if err != nil {
 		return "", err
@@ -146,7 +145,7 @@ func (p *place) do(password string, args ...string) (string, error) {
 }
 
 // survives writes through all nodes, and then stops each of them once.
-func survives(t *testing.T, program, password string, all []*place) {
+func survives(t *testing.T, program, password string, all []*localNode) {
 	t.Helper()
 	for i, p := range all {
 		await(t, fmt.Sprintf("a write through node %d", i), func() error { _, err := p.do(password, "SET", "k", strconv.Itoa(i)); return err })
@@ -223,7 +222,7 @@ func TestKubernetesManifest(t *testing.T) {
 	if err := os.WriteFile(password, []byte("requirepass secret\nmasterauth secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pods := places(t, set.Spec.Replicas)
+	pods := newLocalNodes(t, set.Spec.Replicas)
 	for i, p := range pods {
 		host := func(i int) string { return fmt.Sprintf("redoubt-%d.redoubt-members", i) }
 		p.local(pods, inImage(t, container.Args), host, "$(POD).redoubt-members", "127.0.0.1", "/etc/redoubt/password.conf", password)
@@ -257,7 +256,7 @@ func TestComposeFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nodes := places(t, len(names))
+	nodes := newLocalNodes(t, len(names))
 	for i, p := range nodes {
 		p.local(nodes, inImage(t, file.Services[names[i]].Command), func(i int) string { return names[i] })
 		p.start(t, program)

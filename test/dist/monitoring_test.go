@@ -111,7 +111,7 @@ func realLabels(t *testing.T) labels {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nodes := places(t, 2)
+	nodes := newLocalNodes(t, 2)
 	for i, p := range nodes {
 		p.args = []string{"--port", strconv.Itoa(p.port), "--metrics-port", strconv.Itoa(p.metrics), "--ballast-size", "0"}
 		if i > 0 {

@@ -95,7 +95,7 @@ func TestWatchesAndLimits(t *testing.T) {
 		note("shortest lease", must(c.Grant(ctx, 0)).TTL)
 		lease := must(c.Grant(ctx, 4)).ID
 		rev := must(c.Put(ctx, "short", "", clientv3.WithLease(lease))).Header.Revision
-		follow(t, c.Watch(ctx, "short", clientv3.WithRev(1), clientv3.WithFilterPut()), rev+1, nil, note)
+		recordEvents(t, c.Watch(ctx, "short", clientv3.WithRev(1), clientv3.WithFilterPut()), rev+1, nil, note)
 		note("expired", must(c.TimeToLive(ctx, lease)).TTL)
 
 		must(c.Compact(ctx, rev))
@@ -104,6 +104,6 @@ func TestWatchesAndLimits(t *testing.T) {
 		note("at the compaction", len((<-c.Watch(ctx, "short", clientv3.WithRev(rev))).Events))
 		must(c.Put(ctx, "0", "again"))
 		must(c.Compact(ctx, rev+2))
-		follow(t, c.Watch(ctx, "0", clientv3.WithRev(rev+2), clientv3.WithPrevKV()), rev+2, nil, note)
+		recordEvents(t, c.Watch(ctx, "0", clientv3.WithRev(rev+2), clientv3.WithPrevKV()), rev+2, nil, note)
 	})
 }

@@ -67,7 +67,7 @@ func TestGroup(t *testing.T) {
 		}
 	}
 	last, seen := must(c.Get(ctx, "count")).Kvs[0], int64(0)
-	if follow(t, events, last.ModRevision, nil, func(...any) { seen++ }); seen != last.Version {
+	if recordEvents(t, events, last.ModRevision, nil, func(...any) { seen++ }); seen != last.Version {
 		t.Errorf("%d events of %d puts", seen, last.Version)
 	}
 	addresses = slices.Delete(addresses, leader, leader+1)
@@ -90,7 +90,7 @@ func TestGroup(t *testing.T) {
 
 func until(t *testing.T, holds func() error) {
 	t.Helper()
-	if err := process.Until(patience, holds); err != nil {
+	if err := process.Until(waitTimeout, holds); err != nil {
 		t.Fatal(err)
 	}
 }

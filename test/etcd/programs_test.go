@@ -60,7 +60,7 @@ func TestPatroni(t *testing.T) {
 			note(line)
 		}
 	})
-	guarded := startOurs(t, strings.Fields("--requirepass other --user patroni on >secret ~/service/* +get +set +del +revision +lease")...)
+	guarded := startRedoubt(t, strings.Fields("--requirepass other --user patroni on >secret ~/service/* +get +set +del +revision +lease")...)
 	if got := patroni(t, guarded, "patroni", "secret"); got != calls {
 		t.Errorf("as a user with few rights:\n%s\nwant\n%s", got, calls)
 	}

@@ -16,16 +16,16 @@ var (
 	seed     = flag.Uint64("seed", 1, "of the random requests; 0 takes a new one")
 )
 
-// dice makes requests on a few keys. Each has at most one reason to fail in apply, since the servers may look for them in different orders.
-type dice struct {
+// generator creates requests on a few keys. Each has at most one reason to fail in apply, because the servers may check for them in different orders.
+type generator struct {
 	*rand.Rand
 	rev   int64
 	risky bool // the request has no such reason yet
 }
 
-func (d *dice) oneIn(n int) bool { return d.IntN(n) == 0 }
+func (d *generator) oneIn(n int) bool { return d.IntN(n) == 0 }
 
-func (d *dice) risks(n int) bool {
+func (d *generator) risks(n int) bool {
 	if d.risky && d.oneIn(n) {
 		d.risky = false
 		return true
@@ -33,18 +33,18 @@ func (d *dice) risks(n int) bool {
 	return false
 }
 
-func (d *dice) of(list ...string) []byte { return []byte(list[d.IntN(len(list))]) }
+func (d *generator) of(list ...string) []byte { return []byte(list[d.IntN(len(list))]) }
 
 // key has so few keys that etcd's sort is stable.
-func (d *dice) key() []byte { return d.of("a", "a/", "a/1", "a0", "b", "\xff") }
+func (d *generator) key() []byte { return d.of("a", "a/", "a/1", "a0", "b", "\xff") }
 
-func (d *dice) end() []byte { return d.of("", "", "", "\x00", "a0", "b", "c") }
+func (d *generator) end() []byte { return d.of("", "", "", "\x00", "a0", "b", "c") }
 
-func (d *dice) value() []byte { return d.of("", "1", "22", string(make([]byte, 300))) }
+func (d *generator) value() []byte { return d.of("", "1", "22", string(make([]byte, 300))) }
 
-func (d *dice) recent() int64 { return d.rev + 1 - d.Int64N(12) }
+func (d *generator) recent() int64 { return d.rev + 1 - d.Int64N(12) }
 
-func (d *dice) rangeRequest() *pb.RangeRequest {
+func (d *generator) rangeRequest() *pb.RangeRequest {
 	q := &pb.RangeRequest{Key: d.key(), RangeEnd: d.end(), Limit: d.Int64N(4), KeysOnly: d.oneIn(4), CountOnly: d.oneIn(8), Serializable: d.oneIn(4)}
 	if d.oneIn(3) {
 		q.SortOrder, q.SortTarget = pb.RangeRequest_SortOrder(1+d.IntN(2)), pb.RangeRequest_SortTarget(d.IntN(5))
@@ -60,24 +60,24 @@ func (d *dice) rangeRequest() *pb.RangeRequest {
 	return q
 }
 
-func (d *dice) put(alone bool) *pb.PutRequest {
+func (d *generator) put(standalone bool) *pb.PutRequest {
 	q := &pb.PutRequest{Key: d.key(), Value: d.value(), PrevKv: d.oneIn(2)}
 	switch {
 	case d.risks(4):
 		q.Lease = 1 + d.Int64N(3)
-	case alone && d.risks(6): // in a Txn behind a deletion, these two can end etcd
+	case standalone && d.risks(6): // in a Txn after a deletion, these two can crash etcd
 		q.Value, q.IgnoreValue = nil, true
-	case alone && d.risks(6):
+	case standalone && d.risks(6):
 		q.IgnoreLease = true
 	}
 	return q
 }
 
-func (d *dice) delete() *pb.DeleteRangeRequest {
+func (d *generator) delete() *pb.DeleteRangeRequest {
 	return &pb.DeleteRangeRequest{Key: d.key(), RangeEnd: d.end(), PrevKv: d.oneIn(2)}
 }
 
-func (d *dice) txn(depth int) *pb.TxnRequest {
+func (d *generator) txn(depth int) *pb.TxnRequest {
 	q := &pb.TxnRequest{Success: d.ops(depth), Failure: d.ops(depth)}
 	for range d.IntN(3) {
 		c := &pb.Compare{Key: d.key(), RangeEnd: d.end(), Result: pb.Compare_CompareResult(d.IntN(4)), Target: pb.Compare_CompareTarget(d.IntN(5))}
@@ -98,7 +98,7 @@ func (d *dice) txn(depth int) *pb.TxnRequest {
 	return q
 }
 
-func (d *dice) ops(depth int) (list []*pb.RequestOp) {
+func (d *generator) ops(depth int) (list []*pb.RequestOp) {
 	for range d.IntN(4) {
 		op := &pb.RequestOp{}
 		switch n := d.IntN(8); {
@@ -140,7 +140,7 @@ func TestRandomRequests(t *testing.T) {
 	same(t, func(address string, note func(...any)) {
 		c, ctx := dial(t, address), t.Context()
 		kv, leases := pb.NewKVClient(c.ActiveConnection()), pb.NewLeaseClient(c.ActiveConnection())
-		d := &dice{Rand: rand.New(rand.NewPCG(chosen, 0))}
+		d := &generator{Rand: rand.New(rand.NewPCG(chosen, 0))}
 		watches := []clientv3.WatchChan{
 			c.Watch(ctx, "", clientv3.WithPrefix()),
 			c.Watch(ctx, "a/", clientv3.WithPrefix(), clientv3.WithFilterDelete()),
@@ -183,7 +183,7 @@ func TestRandomRequests(t *testing.T) {
 		}
 		last := must(c.Put(ctx, "a/1", "last")).Header.Revision
 		for _, w := range watches {
-			follow(t, w, last, twice, note)
+			recordEvents(t, w, last, twice, note)
 		}
 	})
 }
@@ -225,9 +225,9 @@ func executed(q *pb.TxnRequest, reply *pb.TxnResponse) (ops []*pb.RequestOp) {
 	return ops
 }
 
-// follow notes the events of a watch up to a revision, except for the skipped ones.
-func follow(t *testing.T, w clientv3.WatchChan, last int64, skipped map[change]bool, note func(...any)) {
-	for at, late := int64(0), within(t).Done(); at < last; {
+// recordEvents records the events of a watch up to a revision, except for the skipped ones.
+func recordEvents(t *testing.T, w clientv3.WatchChan, last int64, skipped map[change]bool, note func(...any)) {
+	for at, timeout := int64(0), within(t).Done(); at < last; {
 		select {
 		case r, open := <-w:
 			if !open || r.Err() != nil {
@@ -238,7 +238,7 @@ func follow(t *testing.T, w clientv3.WatchChan, last int64, skipped map[change]b
 					note(e.Type, e.Kv, e.PrevKv)
 				}
 			}
-		case <-late:
+		case <-timeout:
 			t.Fatalf("the watch stays at %d of %d", at, last)
 		}
 	}

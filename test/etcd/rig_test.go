@@ -16,8 +16,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// patience is for things that take a moment on a machine without other work.
-const patience = 2 * time.Minute
+// waitTimeout is for things that take a moment on a machine without other work.
+const waitTimeout = 2 * time.Minute
 
 var program string
 
@@ -40,22 +40,22 @@ func need(t *testing.T, program string) {
 }
 
 func within(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// startOurs returns the address of etcd-port of a new node.
-func startOurs(t *testing.T, more ...string) string {
+// startRedoubt returns the address of etcd-port of a new node.
+func startRedoubt(t *testing.T, more ...string) string {
 	port := must(process.FreePort())
 	command := strings.ReplaceAll(process.Redoubt, "{redoubt}", program)
-	s := must(process.Start(command, must(process.FreePort()), t.TempDir(), patience, append(more, "--bind", "127.0.0.1", "--etcd-port", strconv.Itoa(port))...))
+	s := must(process.Start(command, must(process.FreePort()), t.TempDir(), waitTimeout, append(more, "--bind", "127.0.0.1", "--etcd-port", strconv.Itoa(port))...))
 	t.Cleanup(s.Kill)
 	return local(port)
 }
 
-// startTheirs returns the address of a new etcd.
-func startTheirs(t *testing.T) string {
+// startEtcd returns the address of a new etcd.
+func startEtcd(t *testing.T) string {
 	need(t, "etcd")
 	port := must(process.FreePort())
 	client, peer := "http://"+local(port), "http://"+local(must(process.FreePort()))
@@ -74,11 +74,11 @@ func dial(t *testing.T, addresses ...string) *clientv3.Client {
 	return c
 }
 
-// same runs a scenario on a new etcd and on a new node. Both must make it note the same.
+// same runs a scenario on a new etcd and on a new node. It must record the same results on both.
 func same(t *testing.T, scenario func(address string, note func(...any))) {
 	t.Parallel()
 	var notes [2][]string
-	for i, address := range []string{startTheirs(t), startOurs(t)} {
+	for i, address := range []string{startEtcd(t), startRedoubt(t)} {
 		scenario(address, func(what ...any) { notes[i] = append(notes[i], fmt.Sprintln(what...)) })
 	}
 	if len(notes[0]) == 0 || len(notes[0]) != len(notes[1]) {

@@ -95,8 +95,8 @@ func brief(r wire.Reply) string {
 	return r.String()
 }
 
-// lives checks that the node answers, and how much memory it has taken.
-func (n *node) lives(what string) {
+// checkAlive checks that the node answers, and how much memory it has taken.
+func (n *node) checkAlive(what string) {
 	n.t.Helper()
 	n.c.Deadline(time.Now().Add(replyIn))
 	if _, err := n.c.Do("PING"); err != nil {
@@ -181,7 +181,7 @@ func TestFarBit(t *testing.T) {
 	}
 }
 
-// TestScriptReadsBitmapOnce: a script that uses a bitmap on disk again and again reads it once, also behind another value.
+// TestScriptReadsBitmapOnce: a script that uses a cold bitmap repeatedly reads it once, even after another value.
 func TestScriptReadsBitmapOnce(t *testing.T) {
 	s := newSubject(t)
 	s.renew(0)
@@ -191,7 +191,7 @@ func TestScriptReadsBitmapOnce(t *testing.T) {
 	}
 }
 
-// TestManyNamesOfChanges: a read of the log of changes under many names is answered or refused, and does not read the log for each.
+// TestManyNamesOfChanges: a read of the change feed under many names is answered or refused, and does not read the feed once for each name.
 func TestManyNamesOfChanges(t *testing.T) {
 	n := start(t)
 	n.fill()
@@ -265,7 +265,7 @@ func TestLargeResults(t *testing.T) {
 		what := strings.Join(commands[len(commands)/2], " ")
 		begun := time.Now()
 		said := n.do(commands...)
-		n.lives(what)
+		n.checkAlive(what)
 		t.Logf("%6s %4d MB  %.60s: %.100q", time.Since(begun).Round(time.Millisecond), n.peak()>>20, what, said)
 	}
 }

@@ -59,7 +59,7 @@ var programGrammar = map[string][]string{
 	"reply": {"t", "t", "a", "{map={[s]=t}}", "<operation>"},
 }
 
-// programValues define the values, each in front of those that it needs.
+// programValues define the values, each listed before those that it needs.
 var programValues = []struct {
 	use  *regexp.Regexp
 	code string

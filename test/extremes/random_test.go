@@ -22,14 +22,14 @@ var (
 	tries    = flag.Int("tries", 1, "how often a request has to delay a read too long, on new nodes, to be a finding; for a machine whose speed varies")
 )
 
-// roundsOfNode is how many rounds share a node. Then a new one begins with the first keys, since random commands delete and spoil them.
-const roundsOfNode = 20
+// roundsPerNode is how many rounds share a node. A new node then starts with the initial keys, because random commands delete and damage them.
+const roundsPerNode = 20
 
 // request is what one round sends.
 type request struct {
-	what     string
-	commands [][]string
-	deaf     int // so many clients send the commands and read nothing; 0: one client, which reads
+	what              string
+	commands          [][]string
+	nonReadingClients int // number of clients that send the commands and read nothing; 0 means one client that reads
 }
 
 // TestExtremes: whatever a client sends, the node lives within its memory and keeps answering reads.
@@ -38,13 +38,13 @@ func TestExtremes(t *testing.T) {
 	s := newSubject(t)
 	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)
 	sent, found, doubted := 0, 0, 0
-	var history []request // of the present node
+	var history []request // of the current node
 	for round := *first; found < *findings && (sent < *rounds && *duration == 0 || time.Now().Before(end)); round++ {
 		q := randomRequest(rand.New(rand.NewPCG(*seed, uint64(round))), s.table)
 		if !wanted.MatchString(q.what) {
 			continue
 		}
-		if sent%roundsOfNode == 0 || s.spent() {
+		if sent%roundsPerNode == 0 || s.exhausted() {
 			s.renew(round)
 			history = nil
 		}
@@ -127,8 +127,8 @@ func longScripts(r *rand.Rand) request {
 
 func endsBlock(name string) bool { return name == "exec" || name == "discard" || name == "reset" }
 
-// isChore reports whether a command asks for work on the whole store. Others are served meanwhile, so many in a block are like many requests.
-func isChore(args []string) bool {
+// isMaintenance reports whether a command asks for work on the whole store. Other clients are served in the meantime, so many of these in a transaction are like many requests.
+func isMaintenance(args []string) bool {
 	return slices.ContainsFunc([]string{"save", "bgsave", "bgrewriteaof", "raft snapshot", "raft hash", "memory purge", "backup start"}, func(name string) bool {
 		return args[0] == name || len(args) > 1 && args[0]+" "+args[1] == name
 	})
@@ -137,7 +137,7 @@ func isChore(args []string) bool {
 // transaction repeats commands in a MULTI block.
 func transaction(r *rand.Rand, commands ...[]string) request {
 	n := max(1, min(oneOf(r, 2, 20_000, 20_000), requestBytes/size(slices.Concat(commands...))))
-	if slices.ContainsFunc(commands, isChore) {
+	if slices.ContainsFunc(commands, isMaintenance) {
 		n = min(n, 2)
 	}
 	what := fmt.Sprint("MULTI with ", n, " times")

@@ -32,7 +32,7 @@ const defaultTimeEvery = 40
 const (
 	wide      = 100_000 // bytes of a long element
 	lookEvery = 20 * time.Millisecond
-	lastWord  = "the end of the request"
+	endMarker = "the end of the request"
 )
 
 // subject is the node that gets random requests.
@@ -98,7 +98,7 @@ func (s *subject) renew(round int) {
 		s.t.Fatal(err)
 	}
 	limit := *requestTime
-	if *long && round/roundsOfNode%defaultTimeEvery == defaultTimeEvery/8 {
+	if *long && round/roundsPerNode%defaultTimeEvery == defaultTimeEvery/8 {
 		limit = "0"
 	}
 	started, err := process.Start(s.line, s.Port, s.copied, startIn, "--ballast-size", "0", "--request-time-max", limit)
@@ -108,10 +108,10 @@ func (s *subject) renew(round int) {
 	s.Server, s.since, s.tried = started, round, 0
 }
 
-// spent reports whether the node has ended, or holds much of its memory. It has no maxmemory, so it may store more than it has room for.
-func (s *subject) spent() bool {
-	held, err := s.RSS()
-	return err != nil || held > memory/4
+// exhausted reports whether the node has exited, or uses much of its memory. It has no maxmemory, so it may store more than fits.
+func (s *subject) exhausted() bool {
+	rss, err := s.RSS()
+	return err != nil || rss > memory/4
 }
 
 // try sends a request, and then a write of another client. Meanwhile a third client reads. try
@@ -120,7 +120,7 @@ func (s *subject) spent() bool {
 func (s *subject) try(q request) (wait time.Duration, err error) {
 	s.tried++
 	done, addr := make(chan error, 1), s.Addr
-	reads, stopReading := readBeside(addr)
+	reads, stopReading := readConcurrently(addr)
 	defer stopReading()
 	go func() {
 		refused, err := q.send(addr)
@@ -129,17 +129,17 @@ func (s *subject) try(q request) (wait time.Duration, err error) {
 		}
 		done <- err
 	}()
-	most := *within * time.Duration(1+q.deaf/50) // many clients make many requests
-	lastRead, busyThen := time.Now(), s.busy()
+	limit := *within * time.Duration(1+q.nonReadingClients/50) // many clients make many requests
+	lastRead, busyThen := time.Now(), s.cpuTime()
 	look := time.NewTicker(lookEvery)
 	defer look.Stop()
 	for answered := false; !answered; {
-		wait = max(wait, min(time.Since(lastRead), s.busy()-busyThen))
+		wait = max(wait, min(time.Since(lastRead), s.cpuTime()-busyThen))
 		select {
 		case err = <-done:
 			answered = true
 		case <-reads:
-			lastRead, busyThen = time.Now(), s.busy()
+			lastRead, busyThen = time.Now(), s.cpuTime()
 		case <-look.C:
 		case <-s.Done():
 			return wait, fmt.Errorf("the node ended:\n%s", s.Tail())
@@ -147,19 +147,19 @@ func (s *subject) try(q request) (wait time.Duration, err error) {
 		if peak := s.PeakRSS(); peak > memory {
 			return wait, fmt.Errorf("the node took %d MB", peak>>20)
 		}
-		if wait > 2*most {
+		if wait > 2*limit {
 			return wait, fmt.Errorf("no read was answered for %s", wait)
 		}
 	}
-	if err == nil && wait > most {
+	if err == nil && wait > limit {
 		err = fmt.Errorf("%w: a read waited for %s", errSlow, wait)
 	}
 	return wait, err
 }
 
-// readBeside reads a key again and again, and reports each answer. It connects again if a request
+// readConcurrently reads a key again and again, and reports each answer. It connects again if a request
 // has closed its connection.
-func readBeside(addr string) (answers <-chan struct{}, stop func()) {
+func readConcurrently(addr string) (answers <-chan struct{}, stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	answered := make(chan struct{})
 	go func() {
@@ -202,11 +202,11 @@ func (s *subject) tryAgain(before []request, q request, n int) (took time.Durati
 	return took, err
 }
 
-// busy returns the processor time that the node has taken, or 0 if it has ended.
-func (s *subject) busy() (sum time.Duration) {
+// cpuTime returns the CPU time that the node has used, or 0 if it has exited.
+func (s *subject) cpuTime() (sum time.Duration) {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.Pid))
 	if fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])); len(fields) > 12 {
-		for _, field := range fields[11:13] { // of the program and of the kernel, in hundredths of a second
+		for _, field := range fields[11:13] { // user and system time, in hundredths of a second
 			n, _ := strconv.Atoi(field)
 			sum += time.Duration(n) * 10 * time.Millisecond
 		}
@@ -220,7 +220,7 @@ func (q request) send(addr string) (refused bool, err error) {
 	for _, args := range q.commands {
 		out = wire.AppendCommand(out, args...)
 	}
-	out = wire.AppendCommand(wire.AppendCommand(out, "RESET"), "ECHO", lastWord)
+	out = wire.AppendCommand(wire.AppendCommand(out, "RESET"), "ECHO", endMarker)
 	before, err := ask(addr, []string{"REVISION"})
 	if err != nil {
 		return false, err
@@ -229,14 +229,14 @@ func (q request) send(addr string) (refused bool, err error) {
 	if len(q.commands) > 1 { // a single write stays though its reply is too long
 		limits = append(limits, "the reply is larger")
 	}
-	for range max(q.deaf, 1) {
+	for range max(q.nonReadingClients, 1) {
 		c, err := net.DialTimeout("tcp", addr, replyIn)
 		if err != nil {
 			return false, err
 		}
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(requestIn))
-		if q.deaf > 0 {
+		if q.nonReadingClients > 0 {
 			c.Write(out) // the node may have closed the connection
 			continue
 		}
@@ -248,7 +248,7 @@ func (q request) send(addr string) (refused bool, err error) {
 	if refused {
 		err = changedNothing(addr, before.Int)
 	}
-	return refused, errors.Join(err, writeBeside(addr))
+	return refused, errors.Join(err, writeConcurrently(addr))
 }
 
 // requestIn is how long a request may take on a busy machine, with the time for its reply.
@@ -257,13 +257,13 @@ const requestIn = 3 * time.Minute
 // errorMax is more than the length of an error that names a limit.
 const errorMax = 300
 
-// readToEnd drops replies up to lastWord, and reports whether an error among them names one of the
+// readToEnd drops replies up to endMarker, and reports whether an error among them names one of the
 // limits. A closed connection counts as an answer.
 func readToEnd(c net.Conn, limits []string) (refused bool, _ error) {
 	buf := make([]byte, 256<<10)
-	for kept := 0; ; {
-		n, err := c.Read(buf[kept:])
-		got := buf[:kept+n]
+	for carried := 0; ; {
+		n, err := c.Read(buf[carried:])
+		got := buf[:carried+n]
 		for rest, found := got, true; found && !refused; {
 			if _, rest, found = bytes.Cut(rest, []byte("-E")); found {
 				text, _, _ := strings.Cut("E"+string(rest[:min(len(rest), errorMax)]), "\r")
@@ -275,10 +275,10 @@ func readToEnd(c net.Conn, limits []string) (refused bool, _ error) {
 			return refused, errors.New("the command panicked")
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			return refused, err
-		case err != nil, bytes.Contains(got, []byte(lastWord)):
+		case err != nil, bytes.Contains(got, []byte(endMarker)):
 			return refused, nil
 		}
-		kept = copy(buf, got[max(len(got)-errorMax, 0):])
+		carried = copy(buf, got[max(len(got)-errorMax, 0):])
 	}
 }
 
@@ -309,8 +309,8 @@ func ask(addr string, commands ...[]string) (r wire.Reply, err error) {
 	return r, err
 }
 
-// writeBeside returns when a write is applied. The request before may have been answered with TIMEOUT, and still be at work.
-func writeBeside(addr string) error {
+// writeConcurrently returns when a write is applied. The request before may have been answered with TIMEOUT, and still be at work.
+func writeConcurrently(addr string) error {
 	c, err := wire.Dial(addr, replyIn)
 	if err != nil {
 		return err

@@ -169,7 +169,7 @@ func (w *writer) word(s *syntax) string {
 	group := w.command.group
 	switch {
 	case s.token == "BLOCK", s.name == "timeout" && group == "generic":
-		return "1" // to wait is no fault
+		return "1" // blocking is not an error
 	case s.name == "timeout":
 		return "0.001"
 	case s.name == "numkeys", s.name == "numfields", s.name == "numids":

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// staleMax is how long a client's cache may have an old value behind the reply to a write: docs/guarantees.md.
+	// staleMax is how long a client's cache may have an old value after the reply to a write: see docs/guarantees.md.
 	staleMax = 5 * time.Second
 
 	counters  = 12
@@ -42,8 +42,8 @@ func (c *counter) acknowledged(value int64) {
 	c.acked = append(c.acked, ack{value, time.Now()})
 }
 
-// behind is for how long the newest value that a read lacks had been acknowledged when the read began; 0 if it lacks none.
-func (c *counter) behind(value int64, began time.Time) (d time.Duration) {
+// staleness is for how long the newest value that a read lacks had been acknowledged when the read began; 0 if it lacks none.
+func (c *counter) staleness(value int64, began time.Time) (d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := len(c.acked) - 1; i >= 0 && c.acked[i].value > value; i-- {
@@ -52,8 +52,7 @@ func (c *counter) behind(value int64, began time.Time) (d time.Duration) {
 	return d
 }
 
-// write counts up until stop closes. A write without a reply may be applied later, and would set the counter back: the next counter takes its place.
-// The last write has a reply, so that each counter has a value.
+// write counts up until stop is closed. A write without a reply may be applied later and set the counter back, so the next counter replaces it. The last write has a reply, so that each counter has a value.
 func write(ctx context.Context, clients []rueidis.Client, at *atomic.Pointer[counter], stop <-chan struct{}) {
 	tick := time.NewTicker(writeTick)
 	defer tick.Stop()
@@ -109,11 +108,11 @@ func TestClientCaches(t *testing.T) {
 		if reply.IsCacheHit() {
 			hits.Add(1)
 		}
-		late := c.behind(value, began)
-		for w := worst.Load(); int64(late) > w && !worst.CompareAndSwap(w, int64(late)); w = worst.Load() {
+		staleFor := c.staleness(value, began)
+		for w := worst.Load(); int64(staleFor) > w && !worst.CompareAndSwap(w, int64(staleFor)); w = worst.Load() {
 		}
-		if late > staleMax {
-			return fmt.Errorf("%s = %d (from the cache: %t), %s after a later value was acknowledged", c.name, value, reply.IsCacheHit(), late)
+		if staleFor > staleMax {
+			return fmt.Errorf("%s = %d (from the cache: %t), %s after a later value was acknowledged", c.name, value, reply.IsCacheHit(), staleFor)
 		}
 		return nil
 	}
@@ -136,7 +135,7 @@ func TestClientCaches(t *testing.T) {
 	}
 	waits := func(d time.Duration) { <-time.After(d) }
 	waits(time.Second)
-	nodes[addrs[0]].kill() // it leads
+	nodes[addrs[0]].kill() // it is the leader
 	waits(3 * time.Second)
 	nodes[addrs[0]].run(t)
 	waits(2 * time.Second)
@@ -148,7 +147,7 @@ func TestClientCaches(t *testing.T) {
 	if hits.Load() < reads.Load()/4 {
 		t.Errorf("%d of %d reads came from the cache: the clients keep nothing", hits.Load(), reads.Load())
 	}
-	until(t, func() error { // now each cache comes to the last value
+	until(t, func() error { // now each cache converges on the last value
 		for i := range all {
 			for n, client := range clients {
 				c := all[i].Load()

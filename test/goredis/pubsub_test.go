@@ -9,8 +9,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// hear fails unless the next message is as expected.
-func hear(t *testing.T, p *redis.PubSub, want string) {
+// expectMessage fails unless the next message is as expected.
+func expectMessage(t *testing.T, p *redis.PubSub, want string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -42,8 +42,8 @@ func TestPubSub(t *testing.T) {
 			}
 			check(t, c.Publish(ctx, "news", "one"), int64(1))
 			check(t, c.SPublish(ctx, "news", "two"), int64(1))
-			hear(t, p, "news one")
-			hear(t, shard, "news two")
+			expectMessage(t, p, "news one")
+			expectMessage(t, shard, "news two")
 			check(t, c.ConfigSet(ctx, "notify-keyspace-events", "K$g"), "OK")
 			if err := p.PSubscribe(ctx, "__keyspace@0__:*"); err != nil {
 				t.Fatal(err)
@@ -60,14 +60,13 @@ func TestPubSub(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, event := range []string{"set", "expire", "incrby", "del"} {
-				hear(t, p, "__keyspace@0__:k "+event)
+				expectMessage(t, p, "__keyspace@0__:k "+event)
 			}
 		})
 	}
 }
 
-// TestPubSubReconnects has a subscriber whose connection is cut, and whose server is killed, hear again without doing
-// anything: the library subscribes anew.
+// TestPubSubReconnects: a subscriber whose connection is closed, or whose server is killed, receives messages again without doing anything, because the library resubscribes.
 func TestPubSubReconnects(t *testing.T) {
 	s := start(t)
 	ctx := t.Context()
@@ -75,14 +74,14 @@ func TestPubSubReconnects(t *testing.T) {
 	defer c.Close()
 	p := c.Subscribe(ctx, "news")
 	defer p.Close()
-	heard := p.Channel()
+	messages := p.Channel()
 	until := func(what string) {
 		t.Helper()
 		end := time.After(30 * time.Second)
 		for {
-			c.Publish(ctx, "news", what) // whatever the answer: the server may be on its way
+			c.Publish(ctx, "news", what) // ignore the result: the server may still be starting
 			select {
-			case m := <-heard:
+			case m := <-messages:
 				if m.Payload == what {
 					return
 				}

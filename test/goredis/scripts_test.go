@@ -18,12 +18,12 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestLock: of clients that want a lock one has it at a time, and nobody releases the lock of another.
+// TestLock: only one client holds a lock at a time, and no client releases another's lock.
 func TestLock(t *testing.T) {
 	c := redis.NewClient(&redis.Options{Addr: start(t).addr()})
 	defer c.Close()
 	locks := redsync.New(goredis.NewPool(c))
-	var inside, turns atomic.Int32
+	var inside, acquisitions atomic.Int32
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
@@ -39,7 +39,7 @@ func TestLock(t *testing.T) {
 				if ok, err := m.ExtendContext(t.Context()); !ok || err != nil {
 					t.Errorf("the lock was not extended: %v", err)
 				}
-				turns.Add(1)
+				acquisitions.Add(1)
 				inside.Add(-1)
 				if ok, err := m.UnlockContext(t.Context()); !ok || err != nil {
 					t.Errorf("the lock was not released: %v", err)
@@ -48,8 +48,8 @@ func TestLock(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if turns.Load() != 40 {
-		t.Errorf("%d turns, want 40", turns.Load())
+	if acquisitions.Load() != 40 {
+		t.Errorf("%d turns, want 40", acquisitions.Load())
 	}
 	mine, other := locks.NewMutex("lock"), locks.NewMutex("lock", redsync.WithTries(1))
 	if err := mine.Lock(); err != nil {
@@ -64,7 +64,7 @@ func TestLock(t *testing.T) {
 	}
 }
 
-// TestRateLimiter: of many that ask at the same time as many are let through as the limit says.
+// TestRateLimiter: of many concurrent requests, exactly as many pass as the limit allows.
 func TestRateLimiter(t *testing.T) {
 	c := redis.NewClient(&redis.Options{Addr: start(t).addr(), PoolSize: 20})
 	defer c.Close()

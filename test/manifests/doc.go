@@ -1,3 +1,2 @@
-// Package manifests reads what dist has for Kubernetes, Compose and Grafana with their own types, which know every field and its kind. It is a
-// module of its own, since the server needs none of them. What the files do is tested by test/dist.
+// Package manifests parses the files in dist for Kubernetes, Compose and Grafana with those projects' own types, which know every field. It is a separate module, because the server needs none of them. test/dist tests what the files do.
 package manifests

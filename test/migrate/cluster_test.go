@@ -17,7 +17,7 @@ import (
 // masters are the slots of the Redis Cluster's masters, each with a key that lies there.
 var masters = []struct{ first, last, key string }{{"0", "5460", "b"}, {"5461", "10922", "c"}, {"10923", "16383", "a"}}
 
-// TestClusterMigration: three shards follow a Redis Cluster while its clients write, and take over all that it has acknowledged.
+// TestClusterMigration has three shards replicate from a Redis Cluster while its clients write, and take over all that it has acknowledged.
 func TestClusterMigration(t *testing.T) {
 	needsRedis(t)
 	old := startRedisCluster(t)
@@ -50,7 +50,7 @@ func TestClusterMigration(t *testing.T) {
 	must(t, err)
 	follows := func(wholly bool) {
 		for i, n := range rig.Nodes {
-			must(t, await(patience, func() error { return linked(n.Addr(), old[i].addr, wholly) }))
+			must(t, await(waitMax, func() error { return linked(n.Addr(), old[i].addr, wholly) }))
 		}
 	}
 	follows(false)
@@ -89,13 +89,13 @@ func startRedisCluster(t *testing.T) (list []master) {
 		port, err := process.FreePort()
 		bus, err2 := process.FreePort()
 		must(t, errors.Join(err, err2))
-		s, err := process.Start(redisServer, port, t.TempDir(), patience, "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus), "--bind", "127.0.0.1")
+		s, err := process.Start(redisServer, port, t.TempDir(), waitMax, "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus), "--bind", "127.0.0.1")
 		must(t, err)
 		t.Cleanup(s.Kill)
 		c, err := wire.Dial(s.Addr, replyMax)
 		must(t, err)
 		t.Cleanup(func() { c.Close() })
-		c.Deadline(time.Now().Add(3 * patience))
+		c.Deadline(time.Now().Add(3 * waitMax))
 		if _, err = c.Do("CLUSTER", "ADDSLOTSRANGE", m.first, m.last); err == nil && meet != nil {
 			_, err = c.Do(meet...)
 		}
@@ -103,7 +103,7 @@ func startRedisCluster(t *testing.T) (list []master) {
 		meet, list = []string{"CLUSTER", "MEET", "127.0.0.1", strconv.Itoa(port), strconv.Itoa(bus)}, append(list, master{c, s.Addr})
 	}
 	for _, m := range list {
-		must(t, await(patience, func() error {
+		must(t, await(waitMax, func() error {
 			if r, err := m.Do("CLUSTER", "INFO"); !strings.Contains(r.Text, "cluster_state:ok") {
 				return fmt.Errorf("CLUSTER INFO = %s, %v", r.Text, err)
 			}

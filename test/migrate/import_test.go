@@ -26,7 +26,7 @@ func TestImportByHand(t *testing.T) {
 	}
 	bring("*1\r\n$x\r\n", "old.aof, at byte")
 	var log []byte
-	for _, line := range []string{"SELECT 0", "SET kept 1 PXAT 1000", "PERSIST kept", "SET over 1 PXAT 1000"} { // its time was given more when it was not over
+	for _, line := range []string{"SELECT 0", "SET kept 1 PXAT 1000", "PERSIST kept", "SET over 1 PXAT 1000"} { // the key was persisted before its deadline
 		log = wire.AppendCommand(log, strings.Fields(line)...)
 	}
 	bring(string(log), "")
@@ -34,10 +34,10 @@ func TestImportByHand(t *testing.T) {
 
 	port, err := process.FreePort()
 	must(t, err)
-	srv, err := process.Start(program+" --port {port} --dir {dir}", port, dir, patience)
+	srv, err := process.Start(program+" --port {port} --dir {dir}", port, dir, waitMax)
 	must(t, err)
 	defer srv.Kill()
-	c, err := wire.Dial(srv.Addr, patience)
+	c, err := wire.Dial(srv.Addr, waitMax)
 	must(t, err)
 	defer c.Close()
 	r, err := c.Do("KEYS", "*")

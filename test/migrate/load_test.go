@@ -11,10 +11,10 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// keysLoaded is enough for a load to be met at each of its steps.
+// keysLoaded is enough for a kill to hit each step of a load.
 const keysLoaded = 200_000
 
-// dumpFile makes an RDB file with redis-server, and returns its path. In front of the keys that count are some of each type.
+// dumpFile creates an RDB file with redis-server, and returns its path. Some keys of each type precede the numbered keys.
 func dumpFile(t *testing.T) string {
 	t.Helper()
 	s := startSource(t, "--enable-debug-command", "yes")
@@ -66,7 +66,7 @@ func TestLoadKilled(t *testing.T) {
 		must(t, err)
 		must(t, os.WriteFile(filepath.Join(n.Dir, "dump.rdb"), text, 0o600))
 		must(t, n.Launch())
-		must(t, process.Until(patience, func() error {
+		must(t, process.Until(waitMax, func() error {
 			if found, _ := filepath.Glob(filepath.Join(n.Dir, step)); len(found) > 0 {
 				return nil
 			}
@@ -84,5 +84,5 @@ func TestLoadKilled(t *testing.T) {
 	joined, err := rig.Add()
 	must(t, err)
 	must(t, joined.Start("--join", n.Addr()))
-	must(t, process.Until(patience, func() error { return loaded(joined) }))
+	must(t, process.Until(waitMax, func() error { return loaded(joined) }))
 }

@@ -22,7 +22,7 @@ var (
 	seed    = flag.Uint64("seed", 0, "of the random choices; 0 takes one from the clock")
 )
 
-const patience = 2 * time.Minute
+const waitMax = 2 * time.Minute
 
 // redisServer is a redis-server that comes back after a kill. Its log of commands has what it acknowledged: only a power loss could take that away. (With an
 // fsync every second it would answer before it writes while such an fsync takes long.)
@@ -35,7 +35,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestMigration is what REPLICAOF promises: nothing that was acknowledged before the switch is missing behind it, and nothing counts twice.
+// TestMigration checks what REPLICAOF promises: nothing that was acknowledged before the switch is missing after it, and nothing counts twice.
 func TestMigration(t *testing.T) {
 	needsRedis(t)
 	if *seed == 0 {
@@ -46,7 +46,7 @@ func TestMigration(t *testing.T) {
 	dir := t.TempDir()
 	port, err := process.FreePort()
 	must(t, err)
-	source, err := process.Start(redisServer, port, dir, patience)
+	source, err := process.Start(redisServer, port, dir, waitMax)
 	must(t, err)
 	defer func() { source.Kill() }()
 	rig := newRig(t)
@@ -58,8 +58,8 @@ func TestMigration(t *testing.T) {
 	for i := range *kills {
 		must(t, caughtUp(rig, all, source.Addr, false))
 		written := all.total.Load()
-		must(t, await(patience, func() error {
-			must(t, all.fault())
+		must(t, await(waitMax, func() error {
+			must(t, all.err())
 			if all.total.Load() < written+*between {
 				return fmt.Errorf("%d rounds were acknowledged after %d", all.total.Load(), written)
 			}
@@ -67,7 +67,7 @@ func TestMigration(t *testing.T) {
 		}))
 		if i%2 == 0 && i < *kills-2 { // at the end only the group, as a new copy would hide what was wrong with it
 			source.Kill()
-			source, err = process.Start(redisServer, port, dir, patience)
+			source, err = process.Start(redisServer, port, dir, waitMax)
 			must(t, err)
 			continue
 		}
@@ -79,7 +79,7 @@ func TestMigration(t *testing.T) {
 		n.Kill()
 		must(t, n.Start())
 	}
-	must(t, all.end())
+	must(t, all.stopAndWait())
 	must(t, caughtUp(rig, all, source.Addr, true))
 	_, err = rig.Nodes[0].Do("REPLICAOF", "NO", "ONE")
 	must(t, err)
@@ -88,7 +88,7 @@ func TestMigration(t *testing.T) {
 	c, err := wire.Dial(rig.Nodes[len(rig.Nodes)-1].Addr(), replyMax)
 	must(t, err)
 	defer c.Close()
-	c.Deadline(time.Now().Add(patience))
+	c.Deadline(time.Now().Add(waitMax))
 	for _, w := range all.list {
 		if err := w.check(c); err != nil {
 			t.Errorf("%d rounds of writer %s were acknowledged: %v", w.acked, w.id, err)
@@ -102,7 +102,7 @@ func TestMigration(t *testing.T) {
 
 // caughtUp waits until the group has a whole copy, and at the end all that the source has.
 func caughtUp(rig *cluster.Rig, all *writers, source string, wholly bool) error {
-	return await(patience, func() error {
+	return await(waitMax, func() error {
 		if err := linked(rig.Nodes[0].Addr(), source, wholly); err != nil {
 			return fmt.Errorf("%w; %d rounds", err, all.total.Load())
 		}

@@ -21,7 +21,7 @@ func newRig(t *testing.T) *cluster.Rig {
 	t.Helper()
 	rig, err := cluster.NewRig(t.TempDir(), *binary)
 	must(t, err)
-	rig.Patience = patience
+	rig.Timeout = waitMax
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, n := range rig.Running() {
@@ -51,7 +51,7 @@ func startSource(t *testing.T, args ...string) *source {
 	needsRedis(t)
 	port, err := process.FreePort()
 	must(t, err)
-	s, err := process.Start("redis-server --port {port} --dir {dir} --save '' --repl-diskless-sync-delay 0", port, t.TempDir(), patience, args...)
+	s, err := process.Start("redis-server --port {port} --dir {dir} --save '' --repl-diskless-sync-delay 0", port, t.TempDir(), waitMax, args...)
 	must(t, err)
 	t.Cleanup(s.Kill)
 	return &source{Server: s}
@@ -83,7 +83,7 @@ func (s *source) must(t *testing.T, args ...string) {
 // has waits until a node has a string.
 func has(t *testing.T, n *cluster.Node, key, value string) {
 	t.Helper()
-	must(t, process.Until(patience, func() error {
+	must(t, process.Until(waitMax, func() error {
 		r, err := n.Do("GET", key)
 		if err == nil && r.Text != value {
 			err = fmt.Errorf("GET %s = %s, want %q", key, r, value)
@@ -92,7 +92,7 @@ func has(t *testing.T, n *cluster.Node, key, value string) {
 	}))
 }
 
-// TestSources: a group follows a redis-server that wants a password, a user, or certificates, and says what is wrong as long as it has none.
+// TestSources has a group replicate from a redis-server that requires a password, a user, or certificates. The group must report what is wrong as long as it lacks them.
 func TestSources(t *testing.T) {
 	needsRedis(t)
 	ca := certs.NewAuthority(t)
@@ -101,17 +101,17 @@ func TestSources(t *testing.T) {
 	securePort, err := process.FreePort()
 	must(t, err)
 	for _, c := range []struct {
-		name   string
-		source []string
-		login  []string
-		port   int      // for replicas, unless it is that for clients
-		fault  string   // that INFO shows at first
-		mend   []string // CONFIG SET of the group
+		name      string
+		source    []string
+		login     []string
+		port      int      // for replicas, unless it is that for clients
+		wantError string   // the error that INFO shows at first
+		fix       []string // CONFIG SET of the group
 	}{
-		{name: "password", source: []string{"--requirepass", "secret word"}, login: []string{"AUTH", "secret word"}, fault: "NOAUTH", mend: []string{"masterauth", "secret word"}},
+		{name: "password", source: []string{"--requirepass", "secret word"}, login: []string{"AUTH", "secret word"}, wantError: "NOAUTH", fix: []string{"masterauth", "secret word"}},
 		{name: "user", source: []string{"--user", "default", "off", "--user", "all", "on", ">p", "~*", "&*", "+@all", "--user", "repl", "on", ">secret", "+ping", "+psync", "+replconf"},
-			login: []string{"AUTH", "all", "p"}, fault: "NOAUTH", mend: []string{"masterauth", "secret", "masteruser", "repl"}},
-		{name: "tls", source: append([]string{"--tls-port", strconv.Itoa(securePort)}, tls...), port: securePort, mend: append([]string{"tls-replication", "yes"}, options(tls)...)},
+			login: []string{"AUTH", "all", "p"}, wantError: "NOAUTH", fix: []string{"masterauth", "secret", "masteruser", "repl"}},
+		{name: "tls", source: append([]string{"--tls-port", strconv.Itoa(securePort)}, tls...), port: securePort, fix: append([]string{"tls-replication", "yes"}, options(tls)...)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := startSource(t, c.source...)
@@ -126,14 +126,14 @@ func TestSources(t *testing.T) {
 			}
 			_, err := n.Do("REPLICAOF", "127.0.0.1", strconv.Itoa(port))
 			must(t, err)
-			must(t, process.Until(patience, func() error {
+			must(t, process.Until(waitMax, func() error {
 				r, err := n.Do("INFO", "replication")
-				if err == nil && (!strings.Contains(r.Text, "master_link_status:down") || !strings.Contains(r.Text, c.fault)) {
-					err = fmt.Errorf("INFO replication does not say %q: %s", c.fault, r.Text)
+				if err == nil && (!strings.Contains(r.Text, "master_link_status:down") || !strings.Contains(r.Text, c.wantError)) {
+					err = fmt.Errorf("INFO replication does not say %q: %s", c.wantError, r.Text)
 				}
 				return err
 			}))
-			_, err = n.Do(append([]string{"CONFIG", "SET"}, c.mend...)...)
+			_, err = n.Do(append([]string{"CONFIG", "SET"}, c.fix...)...)
 			must(t, err)
 			has(t, n, "before", "1")
 			s.must(t, "SET", "behind", "2")
@@ -150,7 +150,7 @@ func options(args []string) (list []string) {
 	return list
 }
 
-// TestFailoverOfSource: when a replica of the source takes its place, the group goes on from there without a new copy.
+// TestFailoverOfSource checks that when a replica of the source replaces it, the group continues from there without a new copy.
 func TestFailoverOfSource(t *testing.T) {
 	first, second := startSource(t), startSource(t)
 	first.must(t, "SET", "n", "1")
@@ -161,7 +161,7 @@ func TestFailoverOfSource(t *testing.T) {
 	_, err := n.Do("REPLICAOF", "127.0.0.1", strconv.Itoa(first.Port))
 	must(t, err)
 	has(t, n, "n", "1")
-	must(t, process.Until(patience, func() error {
+	must(t, process.Until(waitMax, func() error {
 		if r, err := second.do("GET", "n"); err != nil || r.Text != "1" {
 			return fmt.Errorf("the other replica has %s, %w", r, err)
 		}
@@ -169,7 +169,7 @@ func TestFailoverOfSource(t *testing.T) {
 	}))
 	first.must(t, "INCR", "n")
 	has(t, n, "n", "2")
-	must(t, process.Until(patience, func() error {
+	must(t, process.Until(waitMax, func() error {
 		if r, err := second.do("GET", "n"); err != nil || r.Text != "2" {
 			return fmt.Errorf("the other replica has %s, %w", r, err)
 		}

@@ -1,5 +1,4 @@
-// Package migrate moves a busy redis-server into a group of nodes, as its users would: the group follows, clients go on writing, then the group takes over. On
-// the way either side is killed again and again:
+// Package migrate moves a busy redis-server into a group of nodes, as its users would: the group replicates from it while clients keep writing, and then takes over. Meanwhile either side is killed repeatedly:
 //
 //	go test ./test/migrate                                  # some seconds
 //	go test ./test/migrate -v -args -kills 30 -nodes 3      # either side, 30 times
@@ -18,7 +17,7 @@ import (
 
 const (
 	replyMax = 10 * time.Second
-	pause    = 20 * time.Millisecond // between two looks at something that takes a moment
+	pause    = 20 * time.Millisecond // between two polls
 )
 
 // writer counts with commands that show at once if one of them is applied twice, left out, or out of order:
@@ -53,11 +52,11 @@ func (w *writer) run(address string, total *atomic.Int64, stop <-chan struct{}) 
 		if errors.As(err, &wrong) {
 			return err
 		}
-		time.Sleep(pause) // the server is on its way back
+		time.Sleep(pause) // the server is restarting
 	}
 }
 
-// errLost is a server that does not have what it acknowledged.
+// errLost means that a server does not have what it acknowledged.
 type errLost struct{ error }
 
 func (w *writer) write(address string, total *atomic.Int64, stop <-chan struct{}) error {
@@ -99,12 +98,12 @@ func (w *writer) write(address string, total *atomic.Int64, stop <-chan struct{}
 
 // writers are all of them.
 type writers struct {
-	list   []*writer
-	total  atomic.Int64 // rounds acknowledged
-	stop   chan struct{}
-	done   sync.WaitGroup
-	mu     sync.Mutex
-	faults []error
+	list  []*writer
+	total atomic.Int64 // rounds acknowledged
+	stop  chan struct{}
+	done  sync.WaitGroup
+	mu    sync.Mutex
+	errs  []error
 }
 
 func startWriters(n int, address string) *writers {
@@ -116,25 +115,25 @@ func startWriters(n int, address string) *writers {
 			if err := w.run(address, &all.total, all.stop); err != nil {
 				all.mu.Lock()
 				defer all.mu.Unlock()
-				all.faults = append(all.faults, err)
+				all.errs = append(all.errs, err)
 			}
 		})
 	}
 	return all
 }
 
-// fault returns what they found wrong so far. A writer ends with that.
-func (all *writers) fault() error {
+// err returns the errors that the writers have found so far. A writer exits after an error.
+func (all *writers) err() error {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return errors.Join(all.faults...)
+	return errors.Join(all.errs...)
 }
 
-// end stops them and returns what they found wrong.
-func (all *writers) end() error {
+// stopAndWait stops the writers and returns the errors that they found.
+func (all *writers) stopAndWait() error {
 	close(all.stop)
 	all.done.Wait()
-	return all.fault()
+	return all.err()
 }
 
 // check compares what a server has with what was acknowledged.
@@ -168,7 +167,7 @@ func (w *writer) check(c *wire.Conn) error {
 	return nil
 }
 
-// await looks until there is no error, or time is over.
+// await polls until there is no error, or the time is up.
 func await(within time.Duration, look func() error) error {
 	for end := time.Now().Add(within); ; time.Sleep(pause) {
 		if err := look(); err == nil || time.Now().After(end) {

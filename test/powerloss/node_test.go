@@ -20,7 +20,7 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
 // disks hold what survives a power loss.
 type disks struct {
@@ -45,24 +45,24 @@ type node struct {
 	senders sync.WaitGroup
 }
 
-// lateSyncer syncs the log beside apply when a caller waits for it, as in a server.
-type lateSyncer struct {
+// deferredSyncer is a background syncer, as in a server, that syncs the log only when a caller waits for it.
+type deferredSyncer struct {
 	file  raftvfs.File
 	begun *atomic.Int64 // number of syncs
 }
 
-func (s *lateSyncer) Begin(file any) error {
+func (s *deferredSyncer) Begin(file any) error {
 	s.begun.Add(1)
 	s.file = file.(raftvfs.File)
 	return nil
 }
 
-func (s *lateSyncer) Over() bool { return false }
+func (s *deferredSyncer) Over() bool { return false }
 
 // BeginWrite is never called: files of this disk are written through its cache.
-func (s *lateSyncer) BeginWrite(any, []byte, int64) error { return errors.ErrUnsupported }
+func (s *deferredSyncer) BeginWrite(any, []byte, int64) error { return errors.ErrUnsupported }
 
-func (s *lateSyncer) Ended(wait bool) (bool, error) {
+func (s *deferredSyncer) Ended(wait bool) (bool, error) {
 	if !wait {
 		return false, nil
 	}
@@ -90,10 +90,10 @@ func (n *node) flushes() {
 // journal has every applied entry, by index. An entry that is applied again must be the same. Entries that the log has lost, or replaced by
 // one of Raft's own, are removed: a dead node had applied them before their sync ended.
 type journal struct {
-	entries map[uint64][]byte
-	last    uint64
-	besides atomic.Int64 // records of the log that were synced beside apply
-	at      uint64       // the present life has applied everything up to this index
+	entries         map[uint64][]byte
+	last            uint64
+	backgroundSyncs atomic.Int64 // records of the log that were synced in the background
+	at              uint64       // the current run of the node has applied everything up to this index
 }
 
 func (j *journal) note(index uint64, data []byte) {
@@ -115,24 +115,24 @@ func open(t *testing.T, m *moment, j *journal) *node {
 	t.Helper()
 	n := &node{moment: m, ready: make(chan struct{}), journal: j, start: time.Now(), unsent: make(chan func(), 1000)}
 	store := storeOptions(m.store())
-	store.Ahead = n.flushes
+	store.WaitForLog = n.flushes
 	n.Machine = sm.New(sm.Options{
 		Table: command.NewTable(command.Families()...),
 		Store: store,
 		Local: func(id, incarnation, number uint64) *sm.Local {
-			if b := n.mine(id); b != nil {
+			if b := n.ownBatcher(id); b != nil {
 				local, _ := b.InFlight(incarnation, number)
 				return local
 			}
 			return nil
 		},
-		Applied: func(id, _, number uint64) {
-			if b := n.mine(id); b != nil {
+		OnApplied: func(id, _, number uint64) {
+			if b := n.ownBatcher(id); b != nil {
 				b.Applied(number)
 			}
 		},
-		Incarnated: func(id, nonce, incarnation uint64) {
-			if b := n.mine(id); b != nil {
+		OnIncarnation: func(id, nonce, incarnation uint64) {
+			if b := n.ownBatcher(id); b != nil {
 				b.Incarnated(nonce, incarnation)
 			}
 		},
@@ -157,24 +157,24 @@ func open(t *testing.T, m *moment, j *journal) *node {
 		Now:       func() int64 { return 1_000_000 + time.Since(n.start).Milliseconds() },
 		Seed:      rand.Uint64,
 		NewLocal:  func() *sm.Local { return &sm.Local{} },
-		Decided:   n.settled,
+		Decided:   n.onDecided,
 	})
 	n.senders.Go(n.send)
 	close(n.ready)
 	select {
 	case <-n.batcher.Ready():
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("no leader")
 	}
-	n.replica.ReadIndex(func(error) {}) // after this read the node knows that it is alone
-	if err := n.replica.SyncBeside(&lateSyncer{begun: &j.besides}, 1); err != nil {
+	n.replica.ReadIndex(func(error) {}) // after this read the node knows that it is a single node
+	if err := n.replica.SetBackgroundSyncer(&deferredSyncer{begun: &j.backgroundSyncs}, 1); err != nil {
 		t.Fatal(err)
 	}
 	return n
 }
 
-// mine returns the batcher if the batch is this node's and there is one yet.
-func (n *node) mine(id uint64) *replica.Batcher[*sm.Local] {
+// ownBatcher returns the batcher if the batch is this node's and there is one yet.
+func (n *node) ownBatcher(id uint64) *replica.Batcher[*sm.Local] {
 	select {
 	case <-n.ready:
 		if id == n.replica.ID() {
@@ -185,7 +185,7 @@ func (n *node) mine(id uint64) *replica.Batcher[*sm.Local] {
 	return nil
 }
 
-// Open notes the beginning of a life in the journal.
+// Open records the beginning of a run in the journal.
 func (n *node) Open(dir string) (uint64, error) {
 	applied, err := n.Machine.Open(dir)
 	n.journal.at = applied
@@ -232,13 +232,13 @@ func (n *node) do(args ...string) (string, error) {
 
 type waiter struct{ reply chan string }
 
-func (n *node) settled(b *replica.Batch[*sm.Local], err error) {
+func (n *node) onDecided(b *replica.Batch[*sm.Local], err error) {
 	from := 0
 	for _, op := range b.Local.Ops {
 		reply := ""
 		if err == nil {
-			reply = string(b.Local.Out[from:op.End])
-			from = op.End
+			reply = string(b.Local.Out[from:op.ReplyEnd])
+			from = op.ReplyEnd
 		}
 		w := op.Owner.(*waiter)
 		if err != nil { // perhaps long after the node has ended

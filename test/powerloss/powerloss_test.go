@@ -34,10 +34,10 @@ var (
 
 // writer is one client. It sends numbered commands one at a time, and remembers which were acknowledged.
 type writer struct {
-	id          int
-	sent, acked atomic.Int64
-	shared      atomic.Int64 // acknowledged increments of the shared counter
-	told        int64        // acked when the power went
+	id               int
+	sent, acked      atomic.Int64
+	shared           atomic.Int64 // acknowledged increments of the shared counter
+	ackedAtPowerLoss int64        // acked when the power went
 }
 
 // command returns the n-th command of a writer. It depends on n only, so the number says what must be there.
@@ -94,8 +94,8 @@ func (w *writer) run(n *node, acked func()) {
 	}
 }
 
-// trial has the lives of the node and the knowledge of the clients.
-type trial struct {
+// harness has the runs of the node and what the clients know.
+type harness struct {
 	*testing.T
 	rng      *rand.Rand
 	journal  *journal
@@ -110,7 +110,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 	t.Logf("seed %d", *seed)
 	log.SetOutput(io.Discard) // the log's engine complains that such a disk does not report its free space
-	tr := &trial{T: t, rng: rand.New(rand.NewPCG(*seed, 1)), journal: &journal{entries: map[uint64][]byte{}}}
+	tr := &harness{T: t, rng: rand.New(rand.NewPCG(*seed, 1)), journal: &journal{entries: map[uint64][]byte{}}}
 	for id := range clients {
 		tr.writers = append(tr.writers, &writer{id: id})
 	}
@@ -126,7 +126,7 @@ func TestPowerLoss(t *testing.T) {
 	n := open(t, newMoment(on, 0, nil), tr.journal)
 	tr.check(n)
 	tr.compare(n)
-	if besides := tr.journal.besides.Load(); besides < int64(*rounds) {
+	if besides := tr.journal.backgroundSyncs.Load(); besides < int64(*rounds) {
 		t.Errorf("%d records were synced beside apply in %d lives", besides, *rounds)
 	}
 	n.batcher.Close()
@@ -138,7 +138,7 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// One in startsCut lives ends during the start. The other constants are numbers of operations within which a life ends.
+// One in startsCut runs loses power during startup. The other constants are numbers of operations within which a run ends.
 const (
 	startsCut     = 6
 	startSpan     = 300
@@ -146,11 +146,11 @@ const (
 	snapshotsSpan = 80 // a flush, the record of the snapshot and the removal of old files take about 40
 )
 
-// moment chooses when the next life ends. At that moment it notes what clients know.
-func (tr *trial) moment(on *disks) *moment {
+// moment chooses when the next run ends. At that moment it records what clients know.
+func (tr *harness) moment(on *disks) *moment {
 	m := newMoment(on, tr.rng.Uint64(), func() {
 		for _, w := range tr.writers {
-			w.told = w.acked.Load()
+			w.ackedAtPowerLoss = w.acked.Load()
 		}
 	})
 	if tr.rng.IntN(startsCut) == 0 {
@@ -161,7 +161,7 @@ func (tr *trial) moment(on *disks) *moment {
 
 // live lets all clients write until the power goes: as soon as enough writes were acknowledged, some operations later, or some operations
 // after a compaction of the log has begun. Half of the rounds have many compactions.
-func (tr *trial) live(n *node) *disks {
+func (tr *harness) live(n *node) *disks {
 	m := n.moment
 	target := int64(1 + tr.rng.IntN(*writesMax))
 	var acked atomic.Int64
@@ -202,23 +202,23 @@ func (tr *trial) live(n *node) *disks {
 	n.end()
 	all.Wait()
 	for _, w := range tr.writers { // replies after the cut came from a dead node
-		w.acked.Store(w.told)
+		w.acked.Store(w.ackedAtPowerLoss)
 	}
 	return m.after
 }
 
-func (tr *trial) await(what string, either ...chan struct{}) {
-	timeout := time.After(patience)
+func (tr *harness) await(what string, either ...chan struct{}) {
+	timeout := time.After(testTimeout)
 	select {
 	case <-either[0]:
 	case <-either[len(either)-1]:
 	case <-timeout:
-		tr.Errorf("not enough %s within %s", what, patience)
+		tr.Errorf("not enough %s within %s", what, testTimeout)
 	}
 }
 
 // seen notes the revision of acknowledged writes, unless the node is dead.
-func (tr *trial) seen(n *node) {
+func (tr *harness) seen(n *node) {
 	n.RLock()
 	revision := n.Space().Store.Revision()
 	n.RUnlock()
@@ -234,7 +234,7 @@ func (tr *trial) seen(n *node) {
 
 // check compares the data with what the clients know. Each client's keys are as after some number of its commands: at least as many as were
 // acknowledged, and at most one more. The shared counter is the sum.
-func (tr *trial) check(n *node) {
+func (tr *harness) check(n *node) {
 	tr.Helper()
 	n.RLock()
 	revision := n.Space().Store.Revision()
@@ -246,14 +246,14 @@ func (tr *trial) check(n *node) {
 	var shared int64
 	for _, w := range tr.writers {
 		found := false
-		least, most := w.acked.Load(), w.sent.Load()
+		lo, limit := w.acked.Load(), w.sent.Load()
 		var why string
-		for k := least; k <= most && !found; k++ {
+		for k := lo; k <= limit && !found; k++ {
 			keys, mine := w.state(k)
 			if why = tr.differs(n, w, keys); why == "" {
 				// Two numbers may fit the same keys if an increment of the shared counter lies between them.
 				found = true
-				if next := w.command(k + 1); k < most && next[1] == sharedCount {
+				if next := w.command(k + 1); k < limit && next[1] == sharedCount {
 					w.shared.Store(1)
 				} else {
 					w.shared.Store(0)
@@ -264,14 +264,14 @@ func (tr *trial) check(n *node) {
 			}
 		}
 		if !found {
-			tr.Errorf("client %d: no number of commands from %d to %d explains its keys: %s", w.id, least, most, why)
+			tr.Errorf("client %d: no number of commands from %d to %d explains its keys: %s", w.id, lo, limit, why)
 		}
 	}
 	tr.settleShared(n, shared)
 }
 
 // settleShared reads the shared counter, and decides which increments of unknown outcome were applied.
-func (tr *trial) settleShared(n *node, shared int64) {
+func (tr *harness) settleShared(n *node, shared int64) {
 	have := int64(0)
 	fmt.Sscan(tr.get(n, sharedCount), &have)
 	open := int64(0)
@@ -290,7 +290,7 @@ func (tr *trial) settleShared(n *node, shared int64) {
 	}
 }
 
-func (tr *trial) differs(n *node, w *writer, want map[string]string) string {
+func (tr *harness) differs(n *node, w *writer, want map[string]string) string {
 	for k := range int64(200) {
 		key := w.key(k)
 		if got := tr.get(n, key); got != want[key] {
@@ -304,7 +304,7 @@ func (tr *trial) differs(n *node, w *writer, want map[string]string) string {
 	return ""
 }
 
-func (tr *trial) get(n *node, key string) string {
+func (tr *harness) get(n *node, key string) string {
 	n.RLock()
 	defer n.RUnlock()
 	view := n.View(0, n.LogTime(), true)
@@ -316,7 +316,7 @@ func (tr *trial) get(n *node, key string) string {
 }
 
 // compare applies the whole log to a machine without interruption, and compares the content of both.
-func (tr *trial) compare(n *node) {
+func (tr *harness) compare(n *node) {
 	twin := sm.New(sm.Options{Table: command.NewTable(command.Families()...), Store: storeOptions(pebblevfs.NewMem())})
 	if _, err := twin.Open("/twin"); err != nil {
 		tr.Fatal(err)

@@ -139,11 +139,11 @@ func TestProfiles(t *testing.T) {
 	}
 }
 
-func await(t *testing.T, there func() bool) {
+func await(t *testing.T, found func() bool) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(startMax); !there(); <-tick.C {
+	for deadline := time.Now().Add(startMax); !found(); <-tick.C {
 		if time.Now().After(deadline) {
 			t.Fatal("it did not come about in time")
 		}

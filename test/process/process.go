@@ -1,5 +1,4 @@
-// Package process runs a server as a real process, as an operator does: it starts it from a command line, waits for the log to say that it is
-// ready, and ends it by a signal. Black-box tests and benchmarks use it for this server and for redis-server.
+// Package process runs a server as a real process, as an operator does: it starts it from a command line, waits for the log to say that it is ready, and stops it with a signal. Black-box tests and benchmarks use it for this server and for redis-server.
 package process
 
 import (
@@ -25,17 +24,17 @@ const (
 
 	// Client ports are below the range that kernels use for outgoing connections, so no client of a test can take the port of a server that is
 	// about to restart. The Raft port is the client port plus 10000, which is below that range too.
-	portFirst    = 20000
-	portLast     = 22700
-	raftDistance = 10000
+	portFirst      = 20000
+	portLast       = 22700
+	raftPortOffset = 10000
 
 	untilPause = 20 * time.Millisecond // between two calls by Until
 
-	// parallel is how many tests that call t.Parallel run at once. They wait for disks and for other nodes most of the time, so there are more than processors.
+	// parallel is how many tests that call t.Parallel run at once. They mostly wait for disks and for other nodes, so there are more of them than CPUs.
 	parallel = 4
 )
 
-// Command lines with places for {port} and {dir}. Two single quotes stand for an empty argument.
+// Command lines with placeholders for {port} and {dir}. Two single quotes stand for an empty argument.
 const (
 	// Redis is redis-server with an fsync before every acknowledgement, since this server promises the same.
 	Redis = "redis-server --port {port} --dir {dir} --appendonly yes --appendfsync always --save ''"
@@ -43,7 +42,7 @@ const (
 	Redoubt = "{redoubt} --port {port} --dir {dir}"
 )
 
-// Errors of a start.
+// ErrNotReady means that the server exited during startup.
 var ErrNotReady = errors.New("process: the server ended before it was ready")
 
 // Server is one running process.
@@ -55,7 +54,7 @@ type Server struct {
 
 	cmd   *exec.Cmd
 	ready chan struct{} // closed when the log says that the server is ready
-	done  chan struct{} // closed when the process has ended and its log is read to the end
+	done  chan struct{} // closed when the process has exited and its log is read to the end
 
 	mu    sync.Mutex // guards tail and state
 	tail  []string
@@ -78,7 +77,7 @@ func BuildAndRun(tests interface{ Run() int }, program *string) int {
 
 // Run runs the tests of a package, several at once. TestMain exits with the result.
 func Run(tests interface{ Run() int }) int {
-	if err := flag.Set("test.parallel", strconv.Itoa(parallel)); err != nil { // the command line is read later, and counts more
+	if err := flag.Set("test.parallel", strconv.Itoa(parallel)); err != nil { // the command line is parsed later, and overrides this
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
@@ -103,15 +102,15 @@ func Resolve(name, dir string) (string, error) {
 func FreePort() (int, error) {
 	for range 500 {
 		port := portFirst + rand.IntN(portLast-portFirst)
-		if claim(port) && free(port) && free(port+raftDistance) {
+		if reservePort(port) && free(port) && free(port+raftPortOffset) {
 			return port, nil
 		}
 	}
 	return 0, errors.New("process: no free port")
 }
 
-// claim reserves the port by opening the UDP port of the same number, which no server here uses. Its goroutine keeps it open.
-func claim(port int) bool {
+// reservePort reserves the port by opening the UDP port of the same number, which no server here uses. Its goroutine keeps it open.
+func reservePort(port int) bool {
 	c, err := net.ListenPacket("udp", "127.0.0.1:"+strconv.Itoa(port))
 	if err != nil {
 		return false
@@ -133,8 +132,8 @@ func Launch(command string, port int, dir string, more ...string) (*Server, erro
 	return LaunchLogged(io.Discard, command, port, dir, more...)
 }
 
-// LaunchLogged is Launch, and copies the server's output to said.
-func LaunchLogged(said io.Writer, command string, port int, dir string, more ...string) (*Server, error) {
+// LaunchLogged is Launch, and copies what the server prints to output.
+func LaunchLogged(output io.Writer, command string, port int, dir string, more ...string) (*Server, error) {
 	noteSources()
 	var args []string
 	for _, field := range strings.Fields(command) {
@@ -158,7 +157,7 @@ func LaunchLogged(said io.Writer, command string, port int, dir string, more ...
 	}
 	s := &Server{Addr: "127.0.0.1:" + strconv.Itoa(port), Port: port, Pid: cmd.Process.Pid, Dir: dir,
 		cmd: cmd, ready: make(chan struct{}), done: make(chan struct{})}
-	go s.follow(log, said)
+	go s.readLog(log, output)
 	return s, nil
 }
 
@@ -206,7 +205,7 @@ func (s *Server) WaitReady(within time.Duration) error {
 	}
 }
 
-// Done is closed when the process has ended.
+// Done is closed when the process has exited.
 func (s *Server) Done() <-chan struct{} { return s.done }
 
 // Kill sends SIGKILL and returns when the process is gone.
@@ -215,7 +214,7 @@ func (s *Server) Kill() {
 	<-s.done
 }
 
-// Stop sends SIGTERM, waits for the end and returns how the server ended: nil means exit code 0 in time.
+// Stop sends SIGTERM and waits for the server to exit. It returns nil for exit code 0 within the timeout.
 func (s *Server) Stop(within time.Duration) error {
 	s.cmd.Process.Signal(syscall.SIGTERM)
 	timeout := time.NewTimer(within)
@@ -260,15 +259,15 @@ func (s *Server) status(field string) (int64, error) {
 	return 0, fmt.Errorf("process: no %s in /proc", field)
 }
 
-// follow reads the log to its end, then collects the process.
-func (s *Server) follow(log io.ReadCloser, said io.Writer) {
+// readLog reads the log to its end, then reaps the process.
+func (s *Server) readLog(log io.ReadCloser, output io.Writer) {
 	defer log.Close()
 	ready := false
 	lines := bufio.NewReader(log)
 	for {
 		line, err := lines.ReadString('\n')
 		if line != "" {
-			io.WriteString(said, line)
+			io.WriteString(output, line)
 			s.remember(strings.TrimRight(line, "\n"))
 		}
 		if !ready && strings.Contains(line, readyLine) {
@@ -292,14 +291,13 @@ func (s *Server) remember(line string) {
 	s.tail = append(s.tail, line)
 }
 
-// Until calls holds again and again until it returns no error, since processes learn of each other at no particular moment. After max it returns the
-// last error.
-func Until(max time.Duration, holds func() error) error {
+// Until polls condition until it returns no error. After max it returns the last error.
+func Until(max time.Duration, condition func() error) error {
 	tick := time.NewTicker(untilPause)
 	defer tick.Stop()
 	end := time.Now().Add(max)
 	for {
-		err := holds()
+		err := condition()
 		if err == nil {
 			return nil
 		}

@@ -29,14 +29,14 @@ const (
 	nodes      = 3
 	killEvery  = 2 * time.Second
 	settleMax  = time.Minute
-	programMax = 90 * time.Second // beside the time of killing
+	programMax = 90 * time.Second // in addition to the time in which leaders are killed
 )
 
 // cluster is three servers behind one address.
 type cluster struct {
 	*testing.T
 	members [nodes]*server
-	door    net.Listener
+	proxy   net.Listener
 	next    int
 }
 
@@ -60,15 +60,15 @@ func newCluster(t *testing.T) *cluster {
 		return nil
 	})
 	var err error
-	if c.door, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	if c.proxy, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { c.door.Close() })
+	t.Cleanup(func() { c.proxy.Close() })
 	go c.open()
 	return c
 }
 
-// until repeats a question until it has no error.
+// until polls a condition until it returns no error.
 func (c *cluster) until(what string, holds func() error) {
 	c.Helper()
 	end, tick := time.Now().Add(settleMax), time.NewTicker(50*time.Millisecond)
@@ -93,10 +93,10 @@ func (s *server) ask(args ...any) any {
 	return v
 }
 
-// open leads each client to a node that answers, as a proxy in front of a group does.
+// open forwards each client to a node that answers, as a proxy in front of a group does.
 func (c *cluster) open() {
 	for {
-		client, err := c.door.Accept()
+		client, err := c.proxy.Accept()
 		if err != nil {
 			return
 		}
@@ -157,12 +157,12 @@ func (c *cluster) killLeaders(length time.Duration) (kills int) {
 	return kills
 }
 
-// runs has a program add jobs and do them while leaders are killed. It gets the port and the seconds.
+// runs runs a program that adds and processes jobs while leaders are killed. The program gets the port and the duration in seconds.
 func (c *cluster) runs(dir string, command ...string) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), *killFor+programMax)
 	defer cancel()
-	_, port, _ := net.SplitHostPort(c.door.Addr().String())
+	_, port, _ := net.SplitHostPort(c.proxy.Addr().String())
 	p := exec.CommandContext(ctx, command[0], append(command[1:], port, strconv.Itoa(int(killFor.Seconds())))...)
 	p.Dir, p.WaitDelay = dir, time.Second
 	var said, complaints bytes.Buffer

@@ -1,14 +1,11 @@
-// Package queue is a job queue as applications write them. It uses lists for ready jobs and those in work, sorted sets for delayed jobs and
-// for signs of life, and transactions, but no scripts. Its test kills workers and the server:
+// Package queue is a job queue as applications write them. It uses lists for ready and running jobs, sorted sets for delayed jobs and for heartbeats, and transactions, but no scripts. Its test kills workers and the server:
 //
 //	cd test/queue && go test ./...
 //	REDOUBT_SERVER='redis-server --port {port} --dir {dir} --appendonly yes --appendfsync always' go test ./...
 //
-// # The promise
+// # The guarantee
 //
-// Every job that was put is done, and takes effect once, even if workers or the server die. At any time a job is in exactly one place: the
-// ready list, the delayed set, the list of one worker, or done. Each move is one atomic step. So a client that does not know whether a step
-// happened looks for the job, and continues from there.
+// Every job that was added is completed, and takes effect once, even if workers or the server die. At any time a job is in exactly one state: in the ready list, in the delayed set, in the list of one worker, or done. Each move is one atomic step. So a client that does not know whether a step happened looks for the job, and continues from there.
 package queue
 
 import (
@@ -25,7 +22,7 @@ const (
 	ready    = "queue:ready"    // list of job ids, oldest at the right
 	delayed  = "queue:delayed"  // sorted set of job ids by the millisecond when they are due
 	working  = "queue:working:" // list of the jobs that a worker has taken
-	alive    = "queue:alive"    // sorted set of workers by their last sign of life
+	alive    = "queue:alive"    // sorted set of workers by their last heartbeat
 	payloads = "queue:jobs"     // hash of payloads, of jobs that are not done
 	attempts = "queue:attempts" // hash of how often a job has failed
 	done     = "queue:done"     // hash of results
@@ -33,7 +30,7 @@ const (
 )
 
 const (
-	takeMax     = time.Second           // how long a worker waits for a job, without a sign of life
+	takeMax     = time.Second           // how long a worker waits for a job between two heartbeats
 	retryAfter  = 25 * time.Millisecond // if the server cannot be reached
 	attemptsMax = 3
 	moveMax     = 100 // jobs that become ready in one transaction
@@ -46,9 +43,8 @@ var ErrLost = errors.New("queue: the job was given to another worker")
 // Queue gives one client access to the jobs.
 type Queue struct {
 	Client *redis.Client
-	// Silence is how long a worker may show no sign of life before its jobs are given to others. It must be longer than a worker waits for a
-	// job and works on it. A worker that is only slow loses the job, and gets ErrLost.
-	Silence time.Duration
+	// HeartbeatTimeout is how long a worker may send no heartbeat before its jobs are given to others. It must be longer than a worker waits for a job and works on it. A worker that is only slow loses the job, and gets ErrLost.
+	HeartbeatTimeout time.Duration
 }
 
 // Put adds a job that is due at the given time. Putting a job again does nothing. So a client that does not know whether its call succeeded repeats
@@ -107,7 +103,7 @@ func (q *Queue) MoveDue(ctx context.Context) (moved int, err error) {
 
 // Reap takes the jobs of workers that were silent for too long and makes them ready again. It returns how many.
 func (q *Queue) Reap(ctx context.Context) (jobs int, err error) {
-	before := time.Now().Add(-q.Silence).UnixMilli()
+	before := time.Now().Add(-q.HeartbeatTimeout).UnixMilli()
 	silent, err := q.Client.ZRangeByScore(ctx, alive, &redis.ZRangeBy{Min: "-inf", Max: strconv.FormatInt(before, 10)}).Result()
 	if err != nil {
 		return 0, err
@@ -130,7 +126,7 @@ func (q *Queue) Reap(ctx context.Context) (jobs int, err error) {
 	return jobs, nil
 }
 
-// forget removes a worker from the list, unless it has shown a sign of life or taken another job meanwhile.
+// forget removes a worker from the list, unless it has sent a heartbeat or taken another job in the meantime.
 func (q *Queue) forget(ctx context.Context, worker string, before int64) error {
 	return q.atomically(ctx, func(tx *redis.Tx) error {
 		n, err := tx.LLen(ctx, working+worker).Result()
@@ -184,8 +180,7 @@ func wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// take returns a job that this worker already has, or waits a moment for one. The sign of life comes first, so that the holder of a job is always
-// known.
+// take returns a job that this worker already has, or waits a moment for one. It sends the heartbeat first, so that the holder of a job is always known.
 func (w *Worker) take(ctx context.Context) (id string, err error) {
 	c := w.Queue.Client
 	if err := c.ZAdd(ctx, alive, redis.Z{Score: float64(time.Now().UnixMilli()), Member: w.Name}).Err(); err != nil {

@@ -25,8 +25,8 @@ const (
 	shakyJob  = 7                       // one job in this many fails at first
 )
 
-// plant is everything that runs: workers that crash and are replaced, and the goroutines that move jobs.
-type plant struct {
+// system is everything that runs: workers that crash and are replaced, and the goroutines that move jobs.
+type system struct {
 	*testing.T
 	addr    string
 	due     [jobs]time.Time
@@ -37,7 +37,7 @@ type plant struct {
 	names   atomic.Int32
 }
 
-func (p *plant) client() *redis.Client {
+func (p *system) client() *redis.Client {
 	// No retries: after an unknown outcome the client looks for the job.
 	return redis.NewClient(&redis.Options{Addr: p.addr, MaxRetries: -1, DialTimeout: time.Second, ReadTimeout: 5 * time.Second, PoolSize: 4})
 }
@@ -45,7 +45,7 @@ func (p *plant) client() *redis.Client {
 func id(i int) string { return "job:" + strconv.Itoa(i) }
 
 // persist repeats f until it succeeds, however many connections break.
-func (p *plant) persist(ctx context.Context, what string, f func() error) {
+func (p *system) persist(ctx context.Context, what string, f func() error) {
 	for {
 		err := f()
 		if err == nil || ctx.Err() != nil {
@@ -60,12 +60,12 @@ func (p *plant) persist(ctx context.Context, what string, f func() error) {
 }
 
 // worker works until it crashes, without notice, and is replaced by another.
-func (p *plant) worker(ctx context.Context, rng *rand.Rand) {
+func (p *system) worker(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
-		life, crash := context.WithCancel(ctx)
+		workerCtx, crash := context.WithCancel(ctx)
 		c := p.client()
 		crashAfter := 5 + rng.IntN(60)
-		w := &Worker{Queue: &Queue{Client: c, Silence: silence}, Name: strconv.Itoa(int(p.names.Add(1))), Backoff: 30 * time.Millisecond}
+		w := &Worker{Queue: &Queue{Client: c, HeartbeatTimeout: silence}, Name: strconv.Itoa(int(p.names.Add(1))), Backoff: 30 * time.Millisecond}
 		w.Do = func(name, payload string) (string, error) {
 			if crashAfter--; crashAfter == 0 { // while it has the job
 				p.crashes.Add(1)
@@ -75,13 +75,13 @@ func (p *plant) worker(ctx context.Context, rng *rand.Rand) {
 			}
 			return p.do(name, payload)
 		}
-		w.Run(life)
+		w.Run(workerCtx)
 		crash()
 		c.Close()
 	}
 }
 
-func (p *plant) do(name, payload string) (string, error) {
+func (p *system) do(name, payload string) (string, error) {
 	var i int
 	if _, err := fmt.Sscanf(payload, "payload %d", &i); err != nil || id(i) != name {
 		p.Errorf("%s came with payload %q", name, payload)
@@ -98,10 +98,10 @@ func (p *plant) do(name, payload string) (string, error) {
 }
 
 // move moves jobs that are due, and those of workers that have died.
-func (p *plant) move(ctx context.Context) {
+func (p *system) move(ctx context.Context) {
 	c := p.client()
 	defer c.Close()
-	q := &Queue{Client: c, Silence: silence}
+	q := &Queue{Client: c, HeartbeatTimeout: silence}
 	for ctx.Err() == nil {
 		q.MoveDue(ctx)
 		n, _ := q.Reap(ctx)
@@ -115,7 +115,7 @@ func TestQueue(t *testing.T) {
 	s := start(t)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	p := &plant{T: t, addr: s.addr()}
+	p := &system{T: t, addr: s.addr()}
 	ctx, stop := context.WithTimeout(t.Context(), drainMax)
 	defer stop()
 	var running sync.WaitGroup
@@ -160,7 +160,7 @@ func TestQueue(t *testing.T) {
 }
 
 // check checks the promise for every job.
-func (p *plant) check(ctx context.Context, c *redis.Client) {
+func (p *system) check(ctx context.Context, c *redis.Client) {
 	if n := p.early.Load(); n > 0 {
 		p.Errorf("%d jobs ran before they were due", n)
 	}

@@ -14,7 +14,7 @@ import (
 // The load of the test of maxmemory: 150 MB of values. A third of them are stored in the leaves of their collections, and the others outside.
 const (
 	coldLimit  = 48 << 20
-	coldRoom   = coldLimit / 2 // memory may exceed the limit by this much, between two checks and for values that are not in the log yet
+	coldSlack  = coldLimit / 2 // memory may exceed the limit by this much, between two checks and for values that are not in the log yet
 	coldKeys   = 100           // hashes, and as many lists
 	coldSize   = 650           // elements of each
 	coldLong   = 2000
@@ -91,7 +91,7 @@ func (n *coldNode) fits(when string) {
 	heap := infoNumber(n.t, info, "used_memory_go_heap")
 	used := infoNumber(n.t, info, "used_memory") - heap
 	n.t.Logf("%s: %d MiB used, and %d of Go's heap", when, used>>20, heap>>20)
-	if used > coldLimit+coldRoom {
+	if used > coldLimit+coldSlack {
 		n.t.Errorf("%s: %d bytes of memory are used, where %d is the limit", when, used, coldLimit)
 	}
 }

@@ -1,2 +1,2 @@
-// Package quota fills a node beyond its quota, as users do, and makes room again.
+// Package quota fills a node beyond its quota, as users do, and frees the space again.
 package quota

@@ -53,7 +53,7 @@ func await(t *testing.T, what string, there func() bool) {
 	}
 }
 
-// Above the quota, writes that need room are refused on every member, and all others work, until there is room or a larger quota.
+// Above the quota, writes that need more space are refused on every member and all others work, until space is freed or the quota is raised.
 func TestQuota(t *testing.T) {
 	command, err := process.Resolve("redoubt", t.TempDir())
 	if err != nil {
@@ -69,7 +69,7 @@ func TestQuota(t *testing.T) {
 		filled++
 		rand.NewChaCha8([32]byte{byte(filled)}).Read(value) // which cannot be compressed
 		reply := do(t, c, "SET", "k", string(value))
-		do(t, c, "SAVE") // data in memory takes no room on disk yet
+		do(t, c, "SAVE") // data that is only in memory takes no disk space yet
 		return strings.Contains(reply, "NOSPACE")
 	})
 	if got := do(t, c, "RAFT", "ALARM", "LIST"); !strings.Contains(got, "NOSPACE") {

@@ -25,7 +25,7 @@ func Scripts(t *testing.T, cases int, seed uint64, newState func() *lua.State, r
 		}
 		got, want := Run(t, newState(), texts...), Eval(t, conn, showScript, texts...)
 		for i := range texts {
-			if oneNaN(got[i]) != oneNaN(want[i]) {
+			if normalizeNaN(got[i]) != normalizeNaN(want[i]) {
 				different++
 				t.Errorf("%s\n gives %s\n redis %s", texts[i], got[i], want[i])
 			}
@@ -33,8 +33,8 @@ func Scripts(t *testing.T, cases int, seed uint64, newState func() *lua.State, r
 	}
 }
 
-// oneNaN removes the sign of NaN, which our Lua does not keep.
-func oneNaN(s string) string { return strings.ReplaceAll(s, "-nan", "nan") }
+// normalizeNaN removes the sign of NaN, which our Lua does not keep.
+func normalizeNaN(s string) string { return strings.ReplaceAll(s, "-nan", "nan") }
 
 // Run runs scripts in a state, and returns a line for each: its results, or the error.
 func Run(t testing.TB, s *lua.State, texts ...string) []string {
@@ -59,10 +59,10 @@ func Run(t testing.TB, s *lua.State, texts ...string) []string {
 	return lines
 }
 
-// Pick returns one of several.
+// Pick returns a random one of its arguments.
 func Pick[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
 
-// Quote returns a text as a literal of Lua.
+// Quote returns a text as a Lua string literal.
 func Quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')

@@ -19,7 +19,7 @@ const readyText = "ready to accept connections at"
 // Server is a redis-server that runs until the test ends.
 type Server struct {
 	Socket string // a unix socket
-	Dir    string // its own
+	Dir    string // its data directory
 }
 
 // Path returns the path of redis-server. Without one the test is skipped.
@@ -32,7 +32,7 @@ func Path(t testing.TB) string {
 	return path
 }
 
-// Start starts one with an empty data set and these arguments, and skips the test if there is none.
+// Start starts a redis-server with an empty data set and these arguments. It skips the test if redis-server is not installed.
 func Start(t testing.TB, args ...string) *Server {
 	t.Helper()
 	path := Path(t)
@@ -54,7 +54,7 @@ func Start(t testing.TB, args ...string) *Server {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() && !strings.Contains(lines.Text(), readyText) {
 	}
-	go io.Copy(io.Discard, out) // ends with the server
+	go io.Copy(io.Discard, out) // exits with the server
 	return s
 }
 

@@ -1,5 +1,4 @@
-// Package release serves the tests that compare this program with earlier releases. It takes their source from the history of the
-// repository, and has the cases that every version must apply alike. It starts no goroutines.
+// Package release supports the tests that compare this program with earlier releases. It extracts their source from the history of the repository, and has the cases that every version must apply identically. It starts no goroutines.
 package release
 
 import (
@@ -97,12 +96,12 @@ func (r Release) cached(name string, fill func(dir string) error) (string, error
 
 // run runs a program in dir and returns its output. Like the packages, it builds without cgo.
 func run(dir string, input []byte, program string, args ...string) ([]byte, error) {
-	var said bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.Stdin, cmd.Stderr, cmd.Env = dir, bytes.NewReader(input), &said, append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Dir, cmd.Stdin, cmd.Stderr, cmd.Env = dir, bytes.NewReader(input), &stderr, append(os.Environ(), "CGO_ENABLED=0")
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w\n%s", program, strings.Join(args, " "), err, said.Bytes())
+		return nil, fmt.Errorf("%s %s: %w\n%s", program, strings.Join(args, " "), err, stderr.Bytes())
 	}
 	return out, nil
 }

@@ -174,7 +174,7 @@ func TestTLSSessions(t *testing.T) {
 		for range 2 {
 			conn := dialTLS(t, port, config)
 			c := &client{wire.New(conn), t}
-			c.want("PONG", "PING") // the ticket comes in front of the reply
+			c.want("PONG", "PING") // the ticket arrives before the reply
 			resumed = conn.ConnectionState().DidResume
 			conn.Close()
 		}
@@ -226,8 +226,8 @@ func TestUnixSocket(t *testing.T) {
 	}
 }
 
-// strangerAddress returns an address of this machine that is not a loopback address.
-func strangerAddress(t *testing.T) string {
+// externalAddress returns an address of this machine that is not a loopback address.
+func externalAddress(t *testing.T) string {
 	t.Helper()
 	all, err := net.InterfaceAddrs()
 	if err != nil {
@@ -245,7 +245,7 @@ func strangerAddress(t *testing.T) string {
 // TestProtectedMode: without a password, clients from elsewhere get an error with the reason. With a password they are served.
 func TestProtectedMode(t *testing.T) {
 	t.Parallel()
-	address := strangerAddress(t)
+	address := externalAddress(t)
 	srv := start(t, "", "--bind", "0.0.0.0")
 	conn := raw(t, fmt.Sprint(address, ":", srv.Port))
 	got := rest(t, conn)

@@ -151,9 +151,9 @@ func TestClientThatNeverReads(t *testing.T) {
 	c := dial(t, srv.Addr)
 	c.want("OK", "CONFIG", "SET", "client-output-buffer-limit", "normal 8mb 0 0")
 	c.want("OK", "SET", "big", strings.Repeat("x", 1<<20))
-	for _, first := range []string{"", bulk("SET", "small", "1")} { // reads alone, and reads behind a write
+	for _, first := range []string{"", bulk("SET", "small", "1")} { // only reads, and reads after a write
 		stop := neighbour(t, srv)
-		conn := deaf(t, srv.Addr)
+		conn := nonReadingConn(t, srv.Addr)
 		send(conn, first+strings.Repeat(bulk("GET", "big"), 1000))
 		until(t, "the client is disconnected", func() bool { return !strings.Contains(clients(c), conn.LocalAddr().String()) })
 		if worst := stop(); worst > stallMax {
@@ -180,7 +180,7 @@ func TestSoftOutputLimit(t *testing.T) {
 	srv := start(t, "", "--client-output-buffer-limit", "normal 0 1mb 1")
 	c := dial(t, srv.Addr)
 	c.want("OK", "SET", "big", strings.Repeat("x", 1<<20))
-	conn := deaf(t, srv.Addr)
+	conn := nonReadingConn(t, srv.Addr)
 	began := time.Now()
 	send(conn, strings.Repeat(bulk("GET", "big"), 20))
 	until(t, "the client is disconnected", func() bool { return !strings.Contains(clients(c), conn.LocalAddr().String()) })
@@ -189,8 +189,8 @@ func TestSoftOutputLimit(t *testing.T) {
 	}
 }
 
-// deaf returns a connection that the server knows and that will read nothing more.
-func deaf(t *testing.T, addr string) net.Conn {
+// nonReadingConn returns a connection that the server knows and that will read nothing more.
+func nonReadingConn(t *testing.T, addr string) net.Conn {
 	conn := raw(t, addr)
 	conn.SetReadBuffer(4096)
 	send(conn, "PING\r\n")
@@ -198,9 +198,9 @@ func deaf(t *testing.T, addr string) net.Conn {
 	return conn
 }
 
-// TestDeafWithoutLimit: without a limit, which is the default, such a client delays only itself and takes limited memory. When it reads again,
+// TestNonReadingClientWithoutLimit: without a limit, which is the default, such a client delays only itself and takes limited memory. When it reads again,
 // it gets everything.
-func TestDeafWithoutLimit(t *testing.T) {
+func TestNonReadingClientWithoutLimit(t *testing.T) {
 	t.Parallel()
 	const asked, size = 400, 1 << 20
 	srv := start(t, "")
@@ -304,17 +304,17 @@ func TestComeAndGo(t *testing.T) {
 func TestMaxClients(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--maxclients", "3")
-	var held []*client
+	var connected []*client
 	for range 3 {
 		c := dial(t, srv.Addr)
 		c.want("PONG", "PING")
-		held = append(held, c)
+		connected = append(connected, c)
 	}
 	conn := raw(t, srv.Addr)
 	if got := rest(t, conn); got != "-ERR max number of clients reached\r\n" {
 		t.Errorf("one too many was told %q", got)
 	}
-	held[0].Close()
+	connected[0].Close()
 	until(t, "room for another", func() bool {
 		c, err := wire.Dial(srv.Addr, replyMax)
 		if err != nil {
@@ -383,8 +383,8 @@ func TestHalfClose(t *testing.T) {
 	}
 }
 
-// TestQuitBehindALargeReply: the connection closes after the reply was read, and not before.
-func TestQuitBehindALargeReply(t *testing.T) {
+// TestQuitAfterALargeReply: the connection closes after the reply was read, and not before.
+func TestQuitAfterALargeReply(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--write-timeout", "60000") // a busy disk takes a while for so much
 	const size = 32 << 20

@@ -84,8 +84,8 @@ func TestJoinsItself(t *testing.T) {
 	}
 }
 
-// TestUsersOfTheStart: the users of a configuration count from the first request on, and a file that is not there refuses the start.
-func TestUsersOfTheStart(t *testing.T) {
+// TestUsersAtStartup: configured users apply from the first request on, and a missing ACL file prevents startup.
+func TestUsersAtStartup(t *testing.T) {
 	t.Parallel()
 	if out := lastLine(refused(t, t.TempDir(), "--aclfile", "users.acl")); !strings.Contains(out, "users.acl") || !strings.Contains(out, "no such file") {
 		t.Errorf("without the file: %s", out)

@@ -21,8 +21,8 @@ const (
 	consumedLists = 4
 )
 
-// market has clients that wait for elements, and the elements that they got.
-type market struct {
+// workload has clients that wait for elements, and the elements that they got.
+type workload struct {
 	t    *testing.T
 	addr string
 
@@ -39,7 +39,7 @@ type market struct {
 func TestBlockedClientsUnderKills(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")
-	m := &market{t: t, addr: srv.Addr, got: map[string]int{}}
+	m := &workload{t: t, addr: srv.Addr, got: map[string]int{}}
 	for i := range consumers {
 		m.all.Go(func() { m.consume(i) })
 	}
@@ -56,11 +56,11 @@ func TestBlockedClientsUnderKills(t *testing.T) {
 	close(stop)
 	<-killed
 	moved := m.settle()
-	m.judge(moved)
+	m.check(moved)
 }
 
 // consume takes elements in the way that i selects. After each kill it connects again.
-func (m *market) consume(i int) {
+func (m *workload) consume(i int) {
 	list := func(n int) string { return "list:" + strconv.Itoa(n%consumedLists) }
 	command := [][]string{
 		{"BLPOP", list(i), "0"},
@@ -105,7 +105,7 @@ func element(r wire.Reply) string {
 }
 
 // produce pushes in pipelines of varying length: directly, in a transaction, or by a move.
-func (m *market) produce(p int) {
+func (m *workload) produce(p int) {
 	c, err := wire.Dial(m.addr, startMax)
 	if err != nil {
 		m.t.Error(err)
@@ -159,7 +159,7 @@ func (m *market) produce(p int) {
 }
 
 // kill ends connections of waiting clients, by command and by closing them.
-func (m *market) kill(stop chan struct{}) {
+func (m *workload) kill(stop chan struct{}) {
 	c, err := wire.Dial(m.addr, startMax)
 	if err != nil {
 		m.t.Error(err)
@@ -198,7 +198,7 @@ func (m *market) kill(stop chan struct{}) {
 }
 
 // settle waits until all clients wait and nothing is left. Then it ends them, and returns the elements that were moved.
-func (m *market) settle() map[string]bool {
+func (m *workload) settle() map[string]bool {
 	c, err := wire.Dial(m.addr, startMax)
 	if err != nil {
 		m.t.Fatal(err)
@@ -239,7 +239,7 @@ func (m *market) settle() map[string]bool {
 	return moved
 }
 
-func (m *market) judge(moved map[string]bool) {
+func (m *workload) check(moved map[string]bool) {
 	lost := int64(0)
 	for p := range producers {
 		for n := range pushed {

@@ -146,10 +146,10 @@ func TestDirectoryRefusals(t *testing.T) {
 		{"data is a file", func(dir string) { remove(t, filepath.Join(dir, "data")); overwrite(t, dir, "data", "x") }, "data"},
 		{"damaged current store", func(dir string) { overwrite(t, dir, "data/CURRENT", "store-77\n") }, "restore it from a copy"},
 		{"no rows", func(dir string) { eachFile(t, dir, "data", ".sst", func(p string) { remove(t, p) }) }, "restore"},
-		{"cut rows", func(dir string) { eachFile(t, dir, "data", ".sst", cut) }, "restore"},
-		{"spoilt rows", func(dir string) { eachFile(t, dir, "data", ".sst", spoil) }, "restore"},
-		{"spoilt manifest", func(dir string) { eachFile(t, dir, "data", "MANIFEST-", spoil) }, "restore"},
-		{"spoilt log", func(dir string) { eachFile(t, dir, "raft", ".raftlog", spoil) }, "restore"},
+		{"cut rows", func(dir string) { eachFile(t, dir, "data", ".sst", truncate) }, "restore"},
+		{"spoilt rows", func(dir string) { eachFile(t, dir, "data", ".sst", corrupt) }, "restore"},
+		{"spoilt manifest", func(dir string) { eachFile(t, dir, "data", "MANIFEST-", corrupt) }, "restore"},
+		{"spoilt log", func(dir string) { eachFile(t, dir, "raft", ".raftlog", corrupt) }, "restore"},
 		{"no files of the log", func(dir string) { eachFile(t, dir, "raft", ".raftlog", func(p string) { remove(t, p) }) }, "restore"},
 		{"a byte of the log", func(dir string) { eachFile(t, dir, "raft", "1.raftlog", func(p string) { flip(t, p, 3000) }) }, "cutting the file to"},
 	} {
@@ -163,12 +163,12 @@ func TestDirectoryRefusals(t *testing.T) {
 	}
 }
 
-// TestMadeAgain: files whose content is stored elsewhere too can be damaged without harm.
-func TestMadeAgain(t *testing.T) {
+// TestRedundantFilesAreRebuilt: files whose content is stored elsewhere too can be damaged without harm.
+func TestRedundantFilesAreRebuilt(t *testing.T) {
 	t.Parallel()
 	whole := used(t)
 	for name, damage := range map[string]func(path string){
-		"data/store-1/LOCK": spoil, "ballast": cut, "raft/LOCK": cut, "raft/NODEHOST.ID": spoil,
+		"data/store-1/LOCK": corrupt, "ballast": truncate, "raft/LOCK": truncate, "raft/NODEHOST.ID": corrupt,
 	} {
 		for how, damage := range map[string]func(path string){"damaged": damage, "gone": func(p string) { remove(t, p) }, "empty": func(p string) { overwrite(t, "", p, "") }} {
 			t.Run(name+" is "+how, func(t *testing.T) {
@@ -203,13 +203,13 @@ func eachFile(t *testing.T, dir, under, affix string, damage func(path string)) 
 	}
 }
 
-func cut(path string) {
+func truncate(path string) {
 	if info, err := os.Stat(path); err == nil {
 		os.Truncate(path, info.Size()/2)
 	}
 }
 
-func spoil(path string) {
+func corrupt(path string) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return

@@ -55,7 +55,7 @@ func neighbour(t *testing.T, srv *process.Server) (stop func() time.Duration) {
 	}
 }
 
-// queues has for each thread of a process how long it was ready to run and no processor was free. It is empty where the system does not tell.
+// queues has, for each thread of a process, how long it was runnable without a free CPU. It is empty if the system does not report that.
 type queues struct {
 	pid     int
 	threads map[string]time.Duration

@@ -214,7 +214,7 @@ func truth(b bool) string {
 	return ":0"
 }
 
-// transaction queues a few commands, sometimes behind a WATCH whose key changes first.
+// transaction queues a few commands, sometimes after a WATCH whose key changes first.
 func (o *ordered) transaction() {
 	watched, fails := o.rng.IntN(2) == 0, false
 	if watched {
@@ -253,8 +253,8 @@ func (o *ordered) expired() {
 	key := o.key()
 	switch o.rng.IntN(3) {
 	case 0:
-		_, there := o.dbs[o.db][key]
-		o.send(truth(there), "PEXPIRE", key, "-1")
+		_, found := o.dbs[o.db][key]
+		o.send(truth(found), "PEXPIRE", key, "-1")
 		delete(o.dbs[o.db], key)
 	case 1:
 		o.send("+OK", "SELECT", strconv.Itoa(o.base()+2))

@@ -51,7 +51,7 @@ func free(t *testing.T, dir string) int64 {
 	return int64(st.Bavail) * st.Bsize
 }
 
-// TestReserveByDirective: below the reserve, writes that need room are refused and all other commands work. Above it, all writes work again.
+// TestReserveByDirective: below the reserve, writes that need more space are refused and all other commands work. Above it, all writes work again.
 func TestReserveByDirective(t *testing.T) {
 	srv := start(t, "")
 	c := dial(t, srv.Addr)
@@ -148,8 +148,7 @@ func TestReserve(t *testing.T) {
 	checkFilled(t, dial(t, start(t, dir).Addr), acked)
 }
 
-// TestFullDisk: without a reserve, the log itself runs out of room. The process reports that and ends. It gives up its ballast, so it can
-// start again on the same disk, and nothing is lost.
+// TestFullDisk: without a reserve, the log itself runs out of space. The process reports that and exits. It deletes its ballast, so it can start again on the same disk, and nothing is lost.
 func TestFullDisk(t *testing.T) {
 	dir := smallDisk(t, "160m")
 	srv := start(t, dir, "--free-space-reserve", "0", "--ballast-size", "48mb")

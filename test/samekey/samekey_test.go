@@ -23,7 +23,7 @@ var (
 
 const (
 	bitmapBytes = 128 << 20 // the length of a bitmap at most; nearly all of it is a gap
-	rssSlack    = 96 << 20  // by which a process may be larger than the plain node; less than any bitmap
+	rssSlack    = 96 << 20  // how much larger than the plain node a process may be; less than any bitmap
 )
 
 func TestMain(m *testing.M) {
@@ -33,15 +33,15 @@ func TestMain(m *testing.M) {
 	os.Exit(process.BuildAndRun(m, binary))
 }
 
-// way writes a history. It returns the node that takes the probes, and the one on which they are observed.
-type way func(t *testing.T, history []request) (written, observed *cluster.Node)
+// scenario writes a history. It returns the node that receives the probes, and the node on which they are observed.
+type scenario func(t *testing.T, history []request) (written, observed *cluster.Node)
 
 func TestKeysBehaveTheSame(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			s := newScript(seed)
 			want := observe(t, plain, s)
-			for name, w := range map[string]way{"moved": moved, "replica": replica, "promoted": promoted, "background": background} {
+			for name, w := range map[string]scenario{"moved": moved, "replica": replica, "promoted": promoted, "background": background} {
 				t.Run(name, func(t *testing.T) { compare(t, observe(t, w, s), want) })
 			}
 		})
@@ -110,8 +110,8 @@ type observation struct {
 	slack int64
 }
 
-// observe runs a script in one way, and returns what clients see.
-func observe(t *testing.T, w way, s script) (seen []observation) {
+// observe runs a script in one scenario, and returns what clients see.
+func observe(t *testing.T, w scenario, s script) (seen []observation) {
 	written, observed := w(t, s.history)
 	writer, watcher, broadcast := dial(t, written), dial(t, observed), dial(t, observed)
 	writer.do("CLIENT", "TRACKING", "ON")
@@ -259,7 +259,7 @@ func (c *client) do(args ...string) wire.Reply {
 	return r
 }
 
-// invalidations waits for that of barrierKey, and returns the keys since the last call, sorted.
+// invalidations waits for the invalidation of barrierKey, and returns the keys invalidated since the last call, sorted.
 func (c *client) invalidations() []string {
 	c.T.Helper()
 	for !slices.Contains(c.invalidated, barrierKey) {

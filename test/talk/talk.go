@@ -1,5 +1,4 @@
-// Package talk has the clients with which the tests of the packages server and clients speak to a node in their own process. Whatever goes
-// wrong fails the test.
+// Package talk has the clients that the tests of the packages server and clients use to talk to a node in their own process. Any error fails the test.
 package talk
 
 import (
@@ -17,13 +16,13 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// Patience is the time after which something counts as hanging. A busy machine takes its time.
-const Patience = time.Minute
+// Timeout is the time after which an operation is considered hung. It is generous because the machine may be busy.
+const Timeout = time.Minute
 
-// WholeTest is Patience for all that a test does with one connection. Under the race detector that may be minutes of work.
-const WholeTest = 5 * Patience
+// ConnTimeout limits everything that a test does with one connection. Under the race detector that may be minutes of work.
+const ConnTimeout = 5 * Timeout
 
-// Configure returns the configuration of a node with a directory and a port of its own. options are as on the command line; a file may be the first.
+// Configure returns the configuration of a node with its own directory and port. options are as on the command line; the first may be a file.
 func Configure(t *testing.T, options ...string) (set *conf.Set, address string) {
 	t.Helper()
 	port, err := process.FreePort()
@@ -60,8 +59,8 @@ func Dial(t *testing.T, address string) *Client {
 	return &Client{t, c}
 }
 
-// Say sends a line, quoted as for redis-cli.
-func (c *Client) Say(line string) string {
+// Run sends a command line, quoted as for redis-cli, and returns the reply.
+func (c *Client) Run(line string) string {
 	c.T.Helper()
 	args, err := conf.SplitArgs(line)
 	if err != nil {
@@ -77,7 +76,7 @@ func (c *Client) Say(line string) string {
 // Want fails unless the reply is as expected.
 func (c *Client) Want(line, want string) {
 	c.T.Helper()
-	if got := c.Say(line); got != want {
+	if got := c.Run(line); got != want {
 		c.T.Errorf("%s = %s, want %s", line, got, want)
 	}
 }
@@ -85,7 +84,7 @@ func (c *Client) Want(line, want string) {
 // Contains fails unless every part is in the reply.
 func (c *Client) Contains(line string, parts ...string) {
 	c.T.Helper()
-	got := strings.ReplaceAll(c.Say(line), `\r\n`, "\r\n")
+	got := strings.ReplaceAll(c.Run(line), `\r\n`, "\r\n")
 	for _, p := range parts {
 		if !strings.Contains(got, p) {
 			c.T.Errorf("%s = %s, want %q in it", line, got, p)
@@ -93,10 +92,10 @@ func (c *Client) Contains(line string, parts ...string) {
 	}
 }
 
-// Field is a number of INFO.
+// Field returns a numeric field of INFO.
 func (c *Client) Field(section, name string) int64 {
 	c.T.Helper()
-	_, rest, found := strings.Cut(c.Say("INFO "+section), `\r\n`+name+":")
+	_, rest, found := strings.Cut(c.Run("INFO "+section), `\r\n`+name+":")
 	value, _, _ := strings.Cut(rest, `\r\n`)
 	n, err := strconv.ParseInt(value, 10, 64)
 	if !found || err != nil {
@@ -114,12 +113,12 @@ type Wire struct {
 // DialWire connects until the end of the test.
 func DialWire(t *testing.T, address string) *Wire {
 	t.Helper()
-	c, err := wire.Dial(address, Patience)
+	c, err := wire.Dial(address, Timeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.Deadline(time.Now().Add(WholeTest))
+	c.Deadline(time.Now().Add(ConnTimeout))
 	return &Wire{t, c}
 }
 
@@ -143,7 +142,7 @@ func (c *Wire) Want(want string) {
 	}
 }
 
-// Next is one reply or message, its words joined by blanks.
+// Next reads one reply or message, and returns its words joined by spaces.
 func (c *Wire) Next() string {
 	c.T.Helper()
 	r, err := c.Read()
@@ -163,8 +162,8 @@ func (c *Wire) Next() string {
 	return strings.Join(words, " ")
 }
 
-// Hears fails unless these come next.
-func (c *Wire) Hears(want ...string) {
+// Expect fails unless these are the next replies or messages.
+func (c *Wire) Expect(want ...string) {
 	c.T.Helper()
 	for _, w := range want {
 		if got := c.Next(); got != w {
@@ -173,10 +172,10 @@ func (c *Wire) Hears(want ...string) {
 	}
 }
 
-// Until tries until it holds.
+// Until polls until the condition holds.
 func Until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	tick, end := time.NewTicker(5*time.Millisecond), time.After(Patience)
+	tick, end := time.NewTicker(5*time.Millisecond), time.After(Timeout)
 	defer tick.Stop()
 	for !holds() {
 		select {
@@ -187,7 +186,7 @@ func Until(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// Plain is a reply with all that is in it, without marks.
+// Plain returns all texts in a reply, without type marks.
 func Plain(r wire.Reply) string {
 	words := []string{r.Text}
 	for _, e := range r.Elems {
@@ -196,14 +195,14 @@ func Plain(r wire.Reply) string {
 	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
 }
 
-func (c *Wire) HearsPlain(want string) {
+func (c *Wire) ExpectPlain(want string) {
 	c.T.Helper()
 	r, err := c.Read()
 	if err != nil {
 		c.T.Fatal(err)
 	}
 	if got := Plain(r); got != want {
-		c.T.Errorf("heard %q, want %q", got, want)
+		c.T.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -1,10 +1,9 @@
-// Tcl runs units of Redis' own test suite, in its external mode, against this server, and compares what fails with the list kept in
-// expect/: a case that fails and is not listed there ends the run with exit code 1, and so does a unit of which fewer cases ran than it has.
+// Tcl runs units of Redis' own test suite, in its external mode, against this server, and compares the failures with the lists in expect/. The exit code is 1 if a case fails that is not listed there, or if a unit ran fewer cases than it has.
 //
 //	make compat
 //	go run ./test/tcl -units "unit/type/string unit/multi"
-//	go run ./test/tcl -server redis                # the same on redis-server: the suite itself is judged
-//	go run ./test/tcl -units unit/scan -print      # what fails, in the format of expect/
+//	go run ./test/tcl -server redis                # the same on redis-server, to check the suite itself
+//	go run ./test/tcl -units unit/scan -print      # the failures, in the format of expect/
 //	go run ./test/tcl -units unit/type/list -only "BLPOP: timeout"
 //
 // The suite is not part of this project: suite.sh gets it from the distribution's redis source package.
@@ -29,11 +28,10 @@ import (
 )
 
 const (
-	startMax = 3 * time.Minute // beside other work; an idle machine takes less than a second
+	startTimeout = 3 * time.Minute // for a busy machine; an idle one takes less than a second
 
-	// The suite's own port, which its parts talk over, is that far from the server's. A suite that starts tries the ports from there
-	// by connecting to them, which another that listens there takes for one of its clients.
-	suitePort = 3000
+	// suitePortOffset is the distance from the server's port to the port that the suite uses internally. At startup a suite probes the ports from there on by connecting to them, and another suite that listens on one would mistake it for one of its clients.
+	suitePortOffset = 3000
 )
 
 // flagsForSuite let the suite use DEBUG and the protected directives, in both servers.
@@ -107,7 +105,7 @@ func run(o options) error {
 		}
 	}
 	if len(o.units) == 0 {
-		if o.units, err = listed(o.expect); err != nil {
+		if o.units, err = listedUnits(o.expect); err != nil {
 			return err
 		}
 	}
@@ -139,8 +137,8 @@ func run(o options) error {
 	return nil
 }
 
-// listed returns the units that expect/ has files for.
-func listed(expect string) ([]string, error) {
+// listedUnits returns the units that expect/ has files for.
+func listedUnits(expect string) ([]string, error) {
 	var units []string
 	err := filepath.WalkDir(expect, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".txt") {
@@ -219,12 +217,12 @@ func runUnit(o options, command, work, tree, unit string, want expectation) (out
 	if strings.Contains(command, "redoubt") && slices.Contains(busyUnits, unit) {
 		flags = slices.Concat(flags, flagsForBusy)
 	}
-	srv, err := process.Start(command, port, dir, startMax, flags...)
+	srv, err := process.Start(command, port, dir, startTimeout, flags...)
 	if err != nil {
 		return outcome{}, err
 	}
 	defer srv.Kill()
-	return runSuite(o, work, tree, unit, want, srv, "--host", "127.0.0.1", "--port", strconv.Itoa(port), "--baseport", strconv.Itoa(port+suitePort))
+	return runSuite(o, work, tree, unit, want, srv, "--host", "127.0.0.1", "--port", strconv.Itoa(port), "--baseport", strconv.Itoa(port+suitePortOffset))
 }
 
 // runSuite runs a unit, against srv or servers of its own, and parses what it printed.
@@ -238,12 +236,12 @@ func runSuite(o options, work, tree, unit string, want expectation, srv *process
 	defer log.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), o.unitMax)
 	defer cancel()
-	// Its errors go elsewhere, since the output comes in blocks that end in the middle of a line.
-	complaints, err := os.Create(filepath.Join(work, name+".err"))
+	// Standard error goes to a separate file, since the output comes in blocks that end in the middle of a line.
+	stderr, err := os.Create(filepath.Join(work, name+".err"))
 	if err != nil {
 		return outcome{}, err
 	}
-	defer complaints.Close()
+	defer stderr.Close()
 	args = append(args, "--durable", "--clients", "1", "--timeout", strconv.Itoa(int(o.caseMax.Seconds())), "--single", unit)
 	for _, name := range o.only {
 		args = append(args, "--only", name)
@@ -252,9 +250,9 @@ func runSuite(o options, work, tree, unit string, want expectation, srv *process
 		args = append(args, "--skiptest", name)
 	}
 	cmd := exec.CommandContext(ctx, "./runtest", args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = tree, log, complaints
+	cmd.Dir, cmd.Stdout, cmd.Stderr = tree, log, stderr
 	cmd.Env = append(os.Environ(), "TERM=dumb")
-	// The suite's own client is a child of runtest: the whole group goes when time is up.
+	// The suite's client is a child of runtest, so the whole process group is killed on timeout.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	began := time.Now()
@@ -274,11 +272,11 @@ func runSuite(o options, work, tree, unit string, want expectation, srv *process
 		return outcome{}, err
 	}
 	out.named = casesNamed(string(unitText))
-	if text, err = os.ReadFile(complaints.Name()); err != nil {
+	if text, err = os.ReadFile(stderr.Name()); err != nil {
 		return outcome{}, err
 	}
 	for l := range strings.Lines(string(text)) {
-		out.strange = append(out.strange, strings.TrimRight(l, "\n"))
+		out.unexpected = append(out.unexpected, strings.TrimRight(l, "\n"))
 	}
 	out.seconds = time.Since(began).Seconds()
 	if srv == nil {
@@ -307,7 +305,7 @@ func report(o options, unit string, out outcome, want expectation) int {
 	if len(o.only) > 0 {
 		want.cases = len(o.only)
 	}
-	findings := want.judge(out)
+	findings := want.check(out)
 	mark := "ok  "
 	if len(findings) > 0 {
 		mark = "FAIL"

@@ -1,6 +1,6 @@
 package main
 
-// What the suite prints, and what was expected of it.
+// This file parses the output of the suite, and compares it with the expected results.
 
 import (
 	"fmt"
@@ -14,12 +14,12 @@ import (
 
 // outcome is one run of one unit.
 type outcome struct {
-	ok      []string
-	failed  []failure
-	broken  []string // what went wrong outside of a case: exceptions, hangs, a dead server
-	strange []string // lines that nobody expected, for when the count is wrong
-	named   []string // the cases that the unit's file names, without those whose names are computed
-	seconds float64
+	ok         []string
+	failed     []failure
+	broken     []string // what went wrong outside of a case: exceptions, hangs, a dead server
+	unexpected []string // unexpected lines, which are shown if the count is wrong
+	named      []string // the cases that the unit's file names, without those whose names are computed
+	seconds    float64
 }
 
 type failure struct{ name, message string }
@@ -34,35 +34,35 @@ var (
 )
 
 const (
-	theEnd      = "                   The End" // printed when all cases have had their turn
-	whereabouts = "    while executing"        // what follows in a message is Tcl's stack
+	endMarker   = "                   The End" // printed when all cases have run
+	stackMarker = "    while executing"        // starts Tcl's stack trace in a message
 )
 
 // parse reads runtest's output.
 func parse(text string) outcome {
 	var out outcome
-	ended, message := false, false // message: the lines that follow belong to the last failure
+	finished, message := false, false // message: the lines that follow belong to the last failure
 	for l := range strings.Lines(colour.ReplaceAllString(text, "")) {
 		l = strings.TrimRight(l, "\r\n")
-		if strings.HasPrefix(l, theEnd) {
-			ended = true
+		if strings.HasPrefix(l, endMarker) {
+			finished = true
 			break
 		}
 		m := outcomeIn(l)
-		if strings.HasPrefix(l, "[") && m == nil || strings.HasPrefix(l, whereabouts) {
+		if strings.HasPrefix(l, "[") && m == nil || strings.HasPrefix(l, stackMarker) {
 			message = false
 		}
 		if m == nil {
 			if last := len(out.failed) - 1; message && l != "" && len(out.failed[last].message) < 500 {
 				out.failed[last].message = strings.TrimPrefix(out.failed[last].message+"\n"+l, "\n")
-			} else if len(out.failed) == 0 && !usual.MatchString(l) { // behind a failure, Tcl's stack goes on and on
-				out.strange = append(out.strange, l)
+			} else if len(out.failed) == 0 && !usual.MatchString(l) { // a failure is followed by a long stack trace
+				out.unexpected = append(out.unexpected, l)
 			}
 			continue
 		}
 		message = false
 		if m[1] != "" {
-			out.strange = append(out.strange, l)
+			out.unexpected = append(out.unexpected, l)
 		}
 		switch kind, rest := m[2], m[3]; {
 		case kind == "ok":
@@ -74,14 +74,13 @@ func parse(text string) outcome {
 			out.broken = append(out.broken, kind+": "+rest)
 		}
 	}
-	if !ended {
+	if !finished {
 		out.broken = append(out.broken, "the suite did not come to its end:\n"+tail(text))
 	}
 	return out
 }
 
-// outcomeIn is what a line says of a case: nil, or all, what stands before, the kind and the rest. Something may have been printed to the
-// same line before; then only what looks like an outcome to its end is taken for one.
+// outcomeIn parses a line that reports a case. It returns nil, or the whole line, the text before the report, the kind and the rest. If something else was printed on the same line first, the report is only accepted if it matches up to the end of the line.
 func outcomeIn(l string) []string {
 	m := line.FindStringSubmatch(l)
 	if m != nil && m[1] != "" && !(m[2] == "ok" && duration.MatchString(m[3])) && !(m[2] == "err" && inFile.MatchString(m[3])) {
@@ -110,9 +109,9 @@ func tail(text string) string {
 //	name of a case that fails<tab>why
 //	name of another<tab>skipped: why it would take others with it
 type expectation struct {
-	cases   int // that the unit has, of those that redis-server passes in this mode
+	cases   int // the number of cases in the unit that redis-server passes in this mode
 	failing map[string]string
-	skipped []string // of the failing ones, those that are not even run
+	skipped []string // those of the failing cases that are not run at all
 }
 
 func loadExpectation(dir, unit string) (expectation, error) {
@@ -147,8 +146,8 @@ func loadExpectation(dir, unit string) (expectation, error) {
 	return e, nil
 }
 
-// judge returns what is not as expected.
-func (e expectation) judge(out outcome) []string {
+// check returns the differences from the expectation.
+func (e expectation) check(out outcome) []string {
 	findings := slices.Clone(out.broken)
 	for _, f := range out.failed {
 		if _, ok := e.failing[f.name]; !ok {
@@ -161,13 +160,13 @@ func (e expectation) judge(out outcome) []string {
 		}
 	}
 	if n := len(out.ok) + len(out.failed) + len(e.skipped); n < e.cases {
-		findings = append(findings, fmt.Sprintf("%d cases had their turn, of %d%s", n, e.cases, e.absent(out)))
+		findings = append(findings, fmt.Sprintf("%d cases ran, of %d%s", n, e.cases, e.describeMissing(out)))
 	}
 	return findings
 }
 
-// absent tells which cases did not have their turn, as far as they can be known by name, and what was printed beside the outcomes.
-func (e expectation) absent(out outcome) string {
+// describeMissing lists the cases that did not run, as far as their names are known, and the unexpected output.
+func (e expectation) describeMissing(out outcome) string {
 	var b strings.Builder
 	there := append(names(out.failed), out.ok...)
 	for _, name := range out.named {
@@ -175,7 +174,7 @@ func (e expectation) absent(out outcome) string {
 			b.WriteString("\n  not seen: " + name)
 		}
 	}
-	for _, l := range out.strange[:min(len(out.strange), 20)] {
+	for _, l := range out.unexpected[:min(len(out.unexpected), 20)] {
 		b.WriteString("\n  printed: " + l)
 	}
 	return b.String()

@@ -27,23 +27,23 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestJudge(t *testing.T) {
+func TestCheck(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		e       expectation
 		text    string
-		finding string // a part of the only one; "" for none
+		finding string // a part of the only finding; "" for none
 	}{
 		{"new failure", expectation{cases: 3}, printed, "INCR fails"},
 		{"listed failure", expectation{cases: 3, failing: map[string]string{"INCR fails": "why"}}, printed, ""},
 		{"listed, but passes", expectation{cases: 3, failing: map[string]string{"INCR fails": "why", "DEL all keys": "why"}}, printed, "passes, but"},
-		{"too few", expectation{cases: 4, failing: map[string]string{"INCR fails": "why"}}, printed, "3 cases had their turn, of 4"},
-		{"behind something else", expectation{cases: 2}, "[ok]: one (1 ms)\nWaiting... [ok]: two (2 ms)\n" + theEnd, ""},
-		{"cut in two", expectation{cases: 2}, "[ok]: one (1 ms)\n[o\nk]: two (2 ms)\n" + theEnd, "1 cases had their turn, of 2\n  printed: [o\n  printed: k]: two (2 ms)"},
+		{"too few", expectation{cases: 4, failing: map[string]string{"INCR fails": "why"}}, printed, "3 cases ran, of 4"},
+		{"behind something else", expectation{cases: 2}, "[ok]: one (1 ms)\nWaiting... [ok]: two (2 ms)\n" + endMarker, ""},
+		{"cut in two", expectation{cases: 2}, "[ok]: one (1 ms)\n[o\nk]: two (2 ms)\n" + endMarker, "1 cases ran, of 2\n  printed: [o\n  printed: k]: two (2 ms)"},
 		{"no end", expectation{cases: 1}, "[ok]: one (1 ms)\n", "did not come to its end"},
-		{"exception", expectation{cases: 1}, "[ok]: one (1 ms)\n[exception]: Executing test client: I/O error\n" + theEnd, "I/O error"},
+		{"exception", expectation{cases: 1}, "[ok]: one (1 ms)\n[exception]: Executing test client: I/O error\n" + endMarker, "I/O error"},
 	} {
-		got := c.e.judge(parse(c.text))
+		got := c.e.check(parse(c.text))
 		if c.finding == "" && len(got) > 0 || c.finding != "" && (len(got) != 1 || !strings.Contains(got[0], c.finding)) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.finding)
 		}

@@ -28,7 +28,7 @@ type client struct {
 
 func (g *group) dial(n *cluster.Node) client {
 	g.t.Helper()
-	c, err := wire.Dial(n.Addr(), patience)
+	c, err := wire.Dial(n.Addr(), waitMax)
 	g.check(err)
 	return client{c, g}
 }
@@ -40,7 +40,7 @@ func (c client) do(args ...string) wire.Reply {
 
 func (c client) pipeline(lines [][]string) (replies []wire.Reply) {
 	c.g.t.Helper()
-	c.Deadline(time.Now().Add(patience))
+	c.Deadline(time.Now().Add(waitMax))
 	for _, line := range lines {
 		c.Append(line...)
 	}

@@ -21,7 +21,7 @@ var (
 	seed     = flag.Uint64("seed", 0, "seed of those changes; 0 takes one from the clock")
 )
 
-const patience = time.Minute
+const waitMax = time.Minute
 
 func TestMain(m *testing.M) { os.Exit(process.Run(m)) }
 
@@ -63,7 +63,7 @@ func TestUpgrade(t *testing.T) {
 	g.catchUpBySnapshot(a, g.old, c)
 
 	g.stage("two new members")
-	g.check(b.Stop(patience))
+	g.check(b.Stop(waitMax))
 	g.start(b, g.new)
 	g.lead(a)
 	if !testing.Short() {
@@ -76,7 +76,7 @@ func TestUpgrade(t *testing.T) {
 
 	g.stage("the last member is replaced")
 	g.killUnderWrites(a, g.new, c)
-	g.check(process.Until(patience, func() error {
+	g.check(process.Until(waitMax, func() error {
 		for _, n := range g.Nodes {
 			if used, known := g.semantics(n); used != known {
 				return fmt.Errorf("%s is at semantics version %d, and knows %d", n.Name, used, known)
@@ -142,7 +142,7 @@ func (g *group) start(n *cluster.Node, program string) {
 // lead makes n the leader.
 func (g *group) lead(n *cluster.Node) {
 	g.t.Helper()
-	g.check(process.Until(patience, func() error {
+	g.check(process.Until(waitMax, func() error {
 		info, err := n.Info()
 		if err != nil || info["leader"] == info["node"] {
 			return err
@@ -170,7 +170,7 @@ func (g *group) killUnderWrites(victim *cluster.Node, program string, through *c
 	var acknowledged []string
 	write := func(count int) {
 		goal := len(acknowledged) + count
-		for deadline := time.Now().Add(patience); len(acknowledged) < goal && time.Now().Before(deadline); {
+		for deadline := time.Now().Add(waitMax); len(acknowledged) < goal && time.Now().Before(deadline); {
 			member := strconv.FormatInt(time.Now().UnixNano(), 10)
 			if _, err := through.Do("SADD", "acknowledged", member); err == nil {
 				acknowledged = append(acknowledged, member)
@@ -216,7 +216,7 @@ func (g *group) catchUpBySnapshot(n *cluster.Node, program string, leader *clust
 	}
 	g.start(n, program)
 	g.compare("after " + n.Name + " got a snapshot")
-	g.check(process.Until(patience, func() error {
+	g.check(process.Until(waitMax, func() error {
 		if !strings.Contains(n.Srv.Tail(), "Received a snapshot") {
 			return fmt.Errorf("%s has caught up without a snapshot", n.Name)
 		}
@@ -235,7 +235,7 @@ func (g *group) restartAll() {
 		g.check(n.Launch())
 	}
 	for _, n := range g.Nodes {
-		g.check(n.Srv.WaitReady(patience))
+		g.check(n.Srv.WaitReady(waitMax))
 	}
 	g.compare("after all were killed")
 }
@@ -244,7 +244,7 @@ func (g *group) restartAll() {
 // that differ.
 func (g *group) compare(when string) {
 	g.t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitMax)
 	for {
 		revisions, hashes := map[string]bool{}, map[string]bool{}
 		var states []string

@@ -25,13 +25,13 @@ const (
 	tooMany  = 10 // differences that end the test
 )
 
-// side is one of the two servers.
-type side struct {
+// endpoint is one of the two servers.
+type endpoint struct {
 	admin *wire.Conn
 	user  *wire.Conn
 }
 
-func start(t *testing.T, command string) *side {
+func start(t *testing.T, command string) *endpoint {
 	t.Helper()
 	port, err := process.FreePort()
 	if err != nil {
@@ -51,7 +51,7 @@ func start(t *testing.T, command string) *side {
 		c.Deadline(time.Now().Add(10 * replyMax))
 		return c
 	}
-	return &side{dial(), dial()}
+	return &endpoint{dial(), dial()}
 }
 
 // words of rules. %R, %RW~* and patterns with spaces are not among them: there the servers differ, as docs/compatibility.md says.
@@ -179,8 +179,8 @@ func rules(r *rand.Rand) []string {
 	return rules
 }
 
-// verdict is what a reply tells of permissions. What a command answers that was allowed is not this test's.
-func verdict(reply string) string {
+// decision returns what a reply says about permissions. The reply of an allowed command is not checked by this test.
+func decision(reply string) string {
 	for _, part := range []string{"NOPERM", "The user executing the script", "insufficient ACL permissions"} {
 		if strings.Contains(reply, part) {
 			return reply
@@ -197,10 +197,10 @@ func TestLikeRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sides := []*side{start(t, "redis-server --port {port} --dir {dir} --save ''"), start(t, ours)}
+	sides := []*endpoint{start(t, "redis-server --port {port} --dir {dir} --save ''"), start(t, ours)}
 	r := rand.New(rand.NewPCG(*seed, 0))
 	different, refused, allowed := 0, 0, 0
-	both := func(of func(*side) *wire.Conn, args ...string) (replies []string) {
+	both := func(of func(*endpoint) *wire.Conn, args ...string) (replies []string) {
 		for _, s := range sides {
 			reply, err := of(s).Do(args...)
 			if err != nil && reply.Err() == nil {
@@ -210,7 +210,7 @@ func TestLikeRedis(t *testing.T) {
 		}
 		return replies
 	}
-	admin, user := func(s *side) *wire.Conn { return s.admin }, func(s *side) *wire.Conn { return s.user }
+	admin, user := func(s *endpoint) *wire.Conn { return s.admin }, func(s *endpoint) *wire.Conn { return s.user }
 	for range *number {
 		said := rules(r)
 		same := func(what string, args []string, replies []string) {
@@ -229,7 +229,7 @@ func TestLikeRedis(t *testing.T) {
 			same("tries", args, both(admin, append([]string{"ACL", "DRYRUN", "u"}, args...)...))
 			replies := both(user, args...)
 			for i := range replies {
-				replies[i] = verdict(replies[i])
+				replies[i] = decision(replies[i])
 			}
 			if same("runs", args, replies); replies[0] == "allowed" {
 				allowed++

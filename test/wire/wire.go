@@ -27,7 +27,7 @@ type Reply struct {
 	Elems []Reply // of a map: key, value, key, value
 }
 
-// Err returns the error that the reply is, or nil.
+// Err returns an error reply as an error, and nil for other replies.
 func (r Reply) Err() error {
 	if r.Kind == '-' || r.Kind == '!' {
 		return errors.New(r.Text)
@@ -90,7 +90,7 @@ func (c *Conn) Close() error { return c.net.Close() }
 // Buffered returns how many bytes have been received and not read yet.
 func (c *Conn) Buffered() int { return c.r.Buffered() }
 
-// Deadline fails every read and write after t.
+// Deadline makes every read and write fail after t.
 func (c *Conn) Deadline(t time.Time) { c.net.SetDeadline(t) }
 
 // Append queues a command.

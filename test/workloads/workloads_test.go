@@ -158,7 +158,7 @@ func caches() []workload {
 }
 
 func analytics() []workload {
-	places := func() (list []command) {
+	positions := func() (list []command) {
 		rng := rand.New(rand.NewPCG(1, 1))
 		for i := range 50_000 {
 			list = append(list, command{"GEOADD", "drivers", fmt.Sprint(13 + rng.Float64()*.3), fmt.Sprint(52 + rng.Float64()*.3), fmt.Sprint("d", i)})
@@ -173,7 +173,7 @@ func analytics() []workload {
 		return {rows[1][1], rows[#rows][1]}`
 	scores := func() []command { return batches("HSET scores", 200_000, "user# #") }
 	return []workload{
-		{name: "200 searches of places and a write", data: places, request: func() []command {
+		{name: "200 searches of places and a write", data: positions, request: func() []command {
 			return multi(each(200, "GEOSEARCH drivers FROMLONLAT 13.15 52.15 BYRADIUS 3 km ASC COUNT 10 WITHDIST"), each(1, "INCR searches"))
 		}},
 		{name: "visitors of 365 weeks", data: func() []command {

@@ -22,8 +22,8 @@ func runEvents(o options, stores []store) (result, error) {
 		watches = append(watches, s.client.Watch(ctx, name(0)))
 	}
 	w, value, put := &worker{}, values(o.bytes)[0], make(chan error, 1)
-	cpu, began := processor(), time.Now()
-	for time.Since(began) < length {
+	cpu, start := cpuSeconds(), time.Now()
+	for time.Since(start) < length {
 		sent := time.Now()
 		go func() { put <- stores[0].put(name(0), value) }()
 		for _, events := range watches {
@@ -32,7 +32,7 @@ func runEvents(o options, stores []store) (result, error) {
 			}
 		}
 		took := time.Since(sent)
-		w.note(<-put, took)
+		w.record(<-put, took)
 	}
-	return sum([]*worker{w}, time.Since(began), processor()-cpu, true)
+	return sum([]*worker{w}, time.Since(start), cpuSeconds()-cpu, true)
 }

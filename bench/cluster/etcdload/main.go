@@ -1,7 +1,4 @@
-// Etcdload is the load that bench/cluster puts on etcd, and on this server's etcd-port: goroutines of one program, with one request in flight each, on connections of their own or on
-// shared ones. They go through etcd's own client library, which is what etcd's users run, or through plain gRPC with etcd's own messages,
-// which is the least that a request can cost a generator: the difference is what the library takes of the processors that the nodes
-// run on too. It prints what bench/cluster calls a result. It is a module of its own, so that the library is no dependency of the server.
+// Etcdload generates the load that bench/cluster puts on etcd, and on this server's etcd-port. Its clients are goroutines with one request in flight each, on their own connections or on shared ones. They use either etcd's Go client library, which is what etcd's users run, or plain gRPC with etcd's messages, which is the cheapest possible generator. The difference shows how much CPU the library takes away from the nodes. It prints a result of bench/cluster. It is a separate module, so that the library is not a dependency of the server.
 package main
 
 import (
@@ -19,7 +16,7 @@ import (
 )
 
 const (
-	variants = 64 // different values, made before the clock starts
+	variants = 64 // number of distinct values, generated before the measurement starts
 	dialMax  = 10 * time.Second
 	letters  = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_"
 )
@@ -27,12 +24,12 @@ const (
 // store is a connection to a node.
 type store interface {
 	put(key, value string) error
-	// read is linearizable. It tells how many values the key has.
+	// read is linearizable. It returns how many values the key has.
 	read(key string) (int, error)
 	close()
 }
 
-// dials are the ways there are, by what -client calls them.
+// dials maps the values of -client to the functions that connect.
 var dials = map[string]func(ctx context.Context, addr string) (store, error){"own": dialOwn, "raw": dialRaw}
 
 type options struct {
@@ -105,15 +102,15 @@ func run(o options) (result, error) {
 	for i := range workers {
 		workers[i] = &worker{o: o, store: stores[i%len(stores)], values: values, random: rand.New(rand.NewPCG(uint64(i), 1))}
 	}
-	cpu, began := processor(), time.Now()
+	cpu, start := cpuSeconds(), time.Now()
 	var group sync.WaitGroup
 	for i, w := range workers {
-		w.end = began.Add(time.Duration(o.seconds * float64(time.Second)))
+		w.end = start.Add(time.Duration(o.seconds * float64(time.Second)))
 		w.from, w.to = o.keys*i/o.clients, o.keys*(i+1)/o.clients
 		group.Go(w.run)
 	}
 	group.Wait()
-	return sum(workers, time.Since(began), processor()-cpu, o.test == "fill")
+	return sum(workers, time.Since(start), cpuSeconds()-cpu, o.test == "fill")
 }
 
 func values(size int) (all []string) {
@@ -127,15 +124,15 @@ func values(size int) (all []string) {
 	return all
 }
 
-// sum adds the workers up. Only a fill must not miss a key.
+// sum adds up the workers' results. If strict is set, as for a fill, any failed request is an error.
 func sum(workers []*worker, took time.Duration, cpu float64, strict bool) (result, error) {
 	r := result{Seconds: took.Seconds(), Clients: cpu}
 	var all []time.Duration
 	for _, w := range workers {
-		all = append(all, w.took...)
+		all = append(all, w.latencies...)
 		r.Failed += w.failed
-		if w.why != nil {
-			r.Why = w.why.Error()
+		if w.lastErr != nil {
+			r.Why = w.lastErr.Error()
 		}
 	}
 	if r.Requests = len(all); r.Requests == 0 || strict && r.Failed > 0 {
@@ -148,8 +145,8 @@ func sum(workers []*worker, took time.Duration, cpu float64, strict bool) (resul
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// processor returns the seconds of processor that this process has used.
-func processor() float64 {
+// cpuSeconds returns the CPU time that this process has used, in seconds.
+func cpuSeconds() float64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0
@@ -159,25 +156,25 @@ func processor() float64 {
 
 // worker is one client.
 type worker struct {
-	o        options
-	store    store
-	values   []string
-	random   *rand.Rand
-	end      time.Time
-	from, to int // the keys of a fill
-	took     []time.Duration
-	failed   int
-	why      error
+	o         options
+	store     store
+	values    []string
+	random    *rand.Rand
+	end       time.Time
+	from, to  int // the keys of a fill
+	latencies []time.Duration
+	failed    int
+	lastErr   error
 }
 
 func (w *worker) run() {
 	if w.o.test == "fill" {
 		for key := w.from; key < w.to; key++ {
-			w.note(w.put(key), 0)
+			w.record(w.put(key), 0)
 		}
 		return
 	}
-	for began := time.Now(); began.Before(w.end); {
+	for start := time.Now(); start.Before(w.end); {
 		key := w.random.IntN(w.o.keys)
 		var err error
 		if w.o.test == "put" {
@@ -186,17 +183,17 @@ func (w *worker) run() {
 			err = w.read(key)
 		}
 		now := time.Now()
-		w.note(err, now.Sub(began))
-		began = now
+		w.record(err, now.Sub(start))
+		start = now
 	}
 }
 
-func (w *worker) note(err error, took time.Duration) {
+func (w *worker) record(err error, took time.Duration) {
 	if err != nil {
-		w.failed, w.why = w.failed+1, err
+		w.failed, w.lastErr = w.failed+1, err
 		return
 	}
-	w.took = append(w.took, took)
+	w.latencies = append(w.latencies, took)
 }
 
 func (w *worker) put(key int) error {

@@ -50,7 +50,7 @@ func (n *node) Range(_ context.Context, r *pb.RangeRequest) (*pb.RangeResponse, 
 	return reply, nil
 }
 
-// TestClients holds that both clients ask for the same, and that what was answered and what was refused is counted as the node did.
+// TestClients checks that both clients send the same requests, and count replies and refusals as the node does.
 func TestClients(t *testing.T) {
 	for client := range dials {
 		t.Run(client, func(t *testing.T) {

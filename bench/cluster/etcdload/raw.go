@@ -23,7 +23,7 @@ func dialRaw(ctx context.Context, addr string) (store, error) {
 	return raw{conn: c, kv: pb.NewKVClient(c)}, connect(ctx, c)
 }
 
-// connect returns when the connection stands, so that its making is not measured.
+// connect returns when the connection is established, so that connecting is not measured.
 func connect(ctx context.Context, c *grpc.ClientConn) error {
 	c.Connect()
 	for state := c.GetState(); state != connectivity.Ready; state = c.GetState() {

@@ -11,74 +11,73 @@ import (
 // keepMax is the largest buffer of unsent bytes that is kept for reuse.
 const keepMax = 64 << 10
 
-// Conn is one connection. Its Owner must be set before the loop looks for events again.
+// Conn is one connection. Its Owner must be set before the loop polls again.
 type Conn struct {
 	Owner Owner
 
-	loop   *Loop
-	fd     int
-	serial int32  // tells the connection from earlier ones with the same descriptor
-	wants  uint32 // events that the loop watches for
-	out    []byte // written and not taken by the socket yet, from sent on
-	sent   int
-	rest   pieces.Queue // behind out, which is not empty then
-	kept   bool         // some waits for Loop.Flush
-	deaf   bool         // nothing more is read
-	broken bool         // nothing more can be written
-	closed bool
+	loop        *Loop
+	fd          int
+	serial      int32  // distinguishes the connection from earlier ones with the same descriptor
+	events      uint32 // events that the loop watches for
+	out         []byte // from sent on: written, and not yet accepted by the socket
+	sent        int
+	overflow    pieces.Queue // sent after out; if it has any bytes, out is not empty
+	batched     bool         // some output waits for Loop.Flush
+	readClosed  bool         // nothing more is read
+	writeFailed bool         // nothing more can be written
+	closed      bool
 }
 
 // Fd returns the descriptor, for options and names. Only the loop closes it.
 func (c *Conn) Fd() int { return c.fd }
 
-// Buffered returns how many written bytes the socket has not taken yet.
-func (c *Conn) Buffered() int { return len(c.out) - c.sent + c.rest.Len() }
+// Buffered returns how many written bytes the socket has not accepted yet.
+func (c *Conn) Buffered() int { return len(c.out) - c.sent + c.overflow.Len() }
 
-// Write takes all of b. The loop sends it with the next Flush or before. If the socket does not take all of it, the rest is kept and sent later.
-// After an error of the socket, written bytes are dropped, and Ended follows.
+// Write accepts all of b. The loop sends it with the next Flush or earlier. What the socket does not accept is buffered and sent later. After a socket error, written bytes are dropped, and Ended follows.
 func (c *Conn) Write(b []byte) {
-	if c.closed || c.broken || len(b) == 0 {
+	if c.closed || c.writeFailed || len(b) == 0 {
 		return
 	}
-	if c.rest.Len() > 0 {
-		c.rest.Write(b)
+	if c.overflow.Len() > 0 {
+		c.overflow.Write(b)
 		return
 	}
-	if len(c.out) == 0 && c.loop.keep(c, b) || c.broken || c.closed {
+	if len(c.out) == 0 && c.loop.batchSend(c, b) || c.writeFailed || c.closed {
 		return
 	}
 	if len(c.out) == 0 {
-		n, ok := c.put(b)
+		n, ok := c.writeOnce(b)
 		if !ok || n == len(b) {
 			return
 		}
 		b = b[n:]
 	}
 	c.out = append(c.out, b...)
-	c.watch(c.wants | unix.EPOLLOUT)
+	c.watch(c.events | unix.EPOLLOUT)
 }
 
 // Give is Write for a piece of a long reply, which then belongs to the connection. The loop sends one piece at a time, between other events.
 func (c *Conn) Give(piece []byte) {
-	if c.kept {
+	if c.batched {
 		c.loop.Flush()
 	}
-	if c.closed || c.broken {
+	if c.closed || c.writeFailed {
 		return
 	}
 	if len(c.out) == 0 {
 		c.out = piece
 	} else {
-		c.rest.Give(piece)
+		c.overflow.Give(piece)
 	}
-	c.watch(c.wants | unix.EPOLLOUT)
+	c.watch(c.events | unix.EPOLLOUT)
 }
 
 // Flush sends everything written, on this connection and others.
 func (c *Conn) Flush() { c.loop.Flush() }
 
-// put writes once. It returns false if the socket can never take more.
-func (c *Conn) put(b []byte) (int, bool) {
+// writeOnce makes one write. It returns false if the socket can never accept more.
+func (c *Conn) writeOnce(b []byte) (int, bool) {
 	for {
 		n, err := write(c.fd, b)
 		switch err {
@@ -95,93 +94,92 @@ func (c *Conn) put(b []byte) (int, bool) {
 }
 
 // fail drops everything written from now on. The loop learns of the error by an event.
-func (c *Conn) fail() { c.broken, c.out, c.sent, c.rest = true, nil, 0, pieces.Queue{} }
+func (c *Conn) fail() { c.writeFailed, c.out, c.sent, c.overflow = true, nil, 0, pieces.Queue{} }
 
-// send goes on with the bytes that the socket has not taken.
+// send continues with the bytes that the socket has not accepted.
 func (c *Conn) send() {
 	if c.Buffered() > 0 {
-		n, ok := c.put(c.out[c.sent:])
+		n, ok := c.writeOnce(c.out[c.sent:])
 		if c.sent += n; !ok || n == 0 {
 			return
 		}
 	}
-	if c.sent == len(c.out) && c.rest.Len() > 0 {
-		c.out, c.sent = c.rest.Take(c.rest.Len()), 0
+	if c.sent == len(c.out) && c.overflow.Len() > 0 {
+		c.out, c.sent = c.overflow.Take(c.overflow.Len()), 0
 	} else if c.Buffered() == 0 {
 		if c.out, c.sent = c.out[:0], 0; cap(c.out) > keepMax {
 			c.out = nil
 		}
-		c.watch(c.wants &^ unix.EPOLLOUT)
+		c.watch(c.events &^ unix.EPOLLOUT)
 	} else if c.sent > len(c.out)/2 { // each byte is moved once at most
 		c.out = c.out[:copy(c.out, c.out[c.sent:])]
 		c.sent = 0
 	}
-	c.Owner.Taken()
+	c.Owner.Drained()
 }
 
 // receive reads once. Other connections wait, and bytes that are left raise another event.
 func (c *Conn) receive() {
 	n, err := read(c.fd, c.loop.buf)
-	c.came(c.loop.buf, n, err)
+	c.handleRead(c.loop.buf, n, err)
 }
 
-// came passes bytes that were read to the owner.
-func (c *Conn) came(buf []byte, n int, err syscall.Errno) {
+// handleRead passes bytes that were read to the owner.
+func (c *Conn) handleRead(buf []byte, n int, err syscall.Errno) {
 	switch {
 	case n > 0:
 		c.Owner.Received(buf[:n])
 	case err == unix.EAGAIN || err == unix.EINTR:
 	case err == 0:
-		c.Deafen()
+		c.CloseRead()
 		c.Owner.Ended(nil)
 	default:
-		c.Deafen()
+		c.CloseRead()
 		c.Owner.Ended(err)
 	}
 }
 
-// Deafen stops reading for good.
-func (c *Conn) Deafen() {
-	if !c.deaf {
-		c.deaf = true
-		c.watch(c.wants &^ unix.EPOLLIN)
+// CloseRead stops reading permanently.
+func (c *Conn) CloseRead() {
+	if !c.readClosed {
+		c.readClosed = true
+		c.watch(c.events &^ unix.EPOLLIN)
 	}
 }
 
-// Halt stops reading while it is on. Bytes from the client then wait in the sockets, and at last the client has to wait too. The end of the
-// connection is noticed when reading goes on, a reset at once.
-func (c *Conn) Halt(on bool) {
+// PauseReading stops reading while on is true. Bytes from the client then wait in the sockets, and eventually the client has to wait too. The end of the connection is noticed when reading resumes; a reset is noticed at once.
+func (c *Conn) PauseReading(on bool) {
 	switch {
-	case c.deaf:
+	case c.readClosed:
 	case on:
-		c.watch(c.wants &^ unix.EPOLLIN)
+		c.watch(c.events &^ unix.EPOLLIN)
 	default:
-		c.watch(c.wants | unix.EPOLLIN)
+		c.watch(c.events | unix.EPOLLIN)
 	}
 }
 
 func (c *Conn) watch(events uint32) {
-	if c.closed || events == c.wants {
+	if c.closed || events == c.events {
 		return
 	}
-	c.wants = events
-	// This fails only if the kernel has no memory. Then the client stands still.
+	c.events = events
+	// This fails only if the kernel is out of memory. The client then stalls.
 	_ = c.loop.watch(unix.EPOLL_CTL_MOD, c.fd, c.serial, events)
 }
 
 // Close tries to send the rest and closes the socket. The owner gets no more calls.
 func (c *Conn) Close() {
-	if c.kept {
+	if c.batched {
 		c.loop.Flush()
 	}
 	if c.closed {
 		return
 	}
 	if c.Buffered() > 0 {
-		c.put(c.out[c.sent:])
+		c.writeOnce(c.out[c.sent:])
 	}
 	c.closed = true
-	c.out, c.sent, c.rest = nil, 0, pieces.Queue{}
+	c.out, c.sent, c.overflow = nil, 0, pieces.Queue{}
 	if c.loop.conns[c.fd] == c {
 		c.loop.conns[c.fd] = nil
 	}

@@ -10,85 +10,84 @@ import (
 )
 
 const (
-	eventsMax = 128      // that one look brings
-	acceptMax = 16       // connections accepted in one look, since the owner may have descriptors for no more until it refuses some
-	readMax   = 64 << 10 // bytes read from one connection before others have their turn
+	eventsMax = 128      // events returned by one poll
+	acceptMax = 16       // connections accepted per poll, because the owner may be out of descriptors until it refuses some
+	readMax   = 64 << 10 // bytes read from one connection before the others are served
 )
 
-// Owner is told about events of a connection, on the loop's goroutine.
+// Owner is notified of a connection's events, on the loop's goroutine.
 type Owner interface {
 	// Received is called with bytes that were read. They belong to the loop again when it returns.
 	Received(b []byte)
-	// Taken is called when the socket has taken some of the bytes that waited.
-	Taken()
-	// Ended is called when nothing more will come. err is nil if the other side has ended its sending half; it may still read. The owner closes the
-	// connection, now or later.
+	// Drained is called when the socket has accepted some of the buffered bytes.
+	Drained()
+	// Ended is called when no more input will arrive. err is nil if the peer has only closed its sending half; it may still read. The owner closes the connection, now or later.
 	Ended(err error)
 }
 
 // Loop is one goroutine's connections.
 type Loop struct {
-	epoll  int
-	bell   int           // an eventfd that wakes the loop from sleep
-	spare  int           // a descriptor that turnAway can give up
-	asleep atomic.Int32  // a Rest, or awake
-	signal chan struct{} // wakes one that rests ForWake
-	ends   atomic.Bool
+	epoll    int
+	wakeFD   int           // an eventfd that wakes the loop from sleep
+	spareFD  int           // a descriptor that rejectOne can release
+	waitMode atomic.Int32  // a WaitMode, or awake
+	signal   chan struct{} // wakes a loop that waits in WaitForWake
+	stopping atomic.Bool
 
 	// The fields below belong to the loop's goroutine.
 	conns   []*Conn // by descriptor; nil where there is none
 	serial  int32
 	parking parking
-	timer   *time.Timer // for a loop that rests ForWake
-	together
-	others map[int32]func() // functions for other descriptors that are watched
-	buf    []byte
-	events [eventsMax]unix.EpollEvent
+	timer   *time.Timer // for WaitForWake
+	batchIO
+	handlers map[int32]func() // functions for other descriptors that are watched
+	buf      []byte
+	events   [eventsMax]unix.EpollEvent
 }
 
 // New makes a loop without connections.
 func New() (*Loop, error) {
-	l := &Loop{buf: make([]byte, readMax), others: map[int32]func(){}, signal: make(chan struct{}, 1)}
+	l := &Loop{buf: make([]byte, readMax), handlers: map[int32]func(){}, signal: make(chan struct{}, 1)}
 	var err error
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, fmt.Errorf("epoll_create1: %w", err)
 	}
-	if l.bell, err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err != nil {
+	if l.wakeFD, err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err != nil {
 		unix.Close(l.epoll)
 		return nil, fmt.Errorf("eventfd: %w", err)
 	}
-	if l.spare, err = unix.Dup(l.bell); err == nil {
-		err = l.watch(unix.EPOLL_CTL_ADD, l.bell, 0, unix.EPOLLIN)
+	if l.spareFD, err = unix.Dup(l.wakeFD); err == nil {
+		err = l.watch(unix.EPOLL_CTL_ADD, l.wakeFD, 0, unix.EPOLLIN)
 	}
 	if err != nil {
-		unix.Close(l.bell)
+		unix.Close(l.wakeFD)
 		unix.Close(l.epoll)
 		return nil, err
 	}
-	l.ring = newRing(roomMax)
+	l.ring = newRing(batchConnsMax)
 	return l, nil
 }
 
-// Turns is the work of a loop's user between looks for events.
-type Turns interface {
-	// Begin and End bracket the events of one look; there may be none.
+// Handler is the work that a loop's user does between polls.
+type Handler interface {
+	// Begin and End bracket the events of one poll; there may be none.
 	Begin()
 	End()
-	// Idle is called when a look found nothing. It reports whether there was work. If not, the loop sleeps until an event or Wake.
+	// Idle is called when a poll found nothing. It reports whether there was work. If not, the loop sleeps until an event or Wake.
 	Idle() (busy bool)
 	// Posted reports whether Wake was called for work that is still to be done.
 	Posted() bool
-	// Rest returns how the loop should wait.
-	Rest() Rest
+	// WaitMode returns how the loop should wait.
+	WaitMode() WaitMode
 }
 
-// Run serves until Stop. Then it closes all connections without telling their owners.
-func (l *Loop) Run(t Turns) {
+// Run serves until Stop. Then it closes all connections without notifying their owners.
+func (l *Loop) Run(t Handler) {
 	defer l.close()
-	for n := 0; !l.ends.Load(); {
-		// Every look is a system call. A loop that parks looks before it sleeps, so another look here would be wasted.
-		if n == eventsMax || t.Rest() == AsThread {
-			n = l.look(0)
+	for n := 0; !l.stopping.Load(); {
+		// Every poll is a system call. A loop that parks polls before it sleeps, so another poll here would be wasted.
+		if n == eventsMax || t.WaitMode() == WaitInSyscall {
+			n = l.poll(0)
 		} else {
 			n = 0
 		}
@@ -110,26 +109,26 @@ func (l *Loop) Run(t Turns) {
 
 // Wake makes the loop call Idle soon. Any goroutine may call it.
 func (l *Loop) Wake() {
-	if l.asleep.Load() == int32(awake) { // nearly always
+	if l.waitMode.Load() == int32(awake) { // nearly always
 		return
 	}
-	switch Rest(l.asleep.Swap(int32(awake))) {
-	case AsThread:
-		ring(l.bell)
-	case Parked:
+	switch WaitMode(l.waitMode.Swap(int32(awake))) {
+	case WaitInSyscall:
+		signalEventFD(l.wakeFD)
+	case WaitParked:
 		l.parking.wake()
-	case ForWake:
+	case WaitForWake:
 		select {
 		case l.signal <- struct{}{}:
-		default: // somebody did
+		default: // already signalled
 		}
 	}
 }
 
 // Stop ends Run, from any goroutine.
 func (l *Loop) Stop() {
-	l.ends.Store(true)
-	l.Wake() // a loop that is about to sleep checks ends once more
+	l.stopping.Store(true)
+	l.Wake() // a loop that is about to sleep checks stopping once more
 }
 
 func (l *Loop) close() {
@@ -143,15 +142,15 @@ func (l *Loop) close() {
 		l.ring.Close()
 	}
 	unix.Close(l.epoll)
-	unix.Close(l.spare)
-	// The bell stays open. Another goroutine may be about to ring it, and its number must not become another file's.
+	unix.Close(l.spareFD)
+	// wakeFD stays open. Another goroutine may be about to write to it, so its number must not be reused for another file.
 }
 
-// look asks for events, and waits for some if wait is -1.
-func (l *Loop) look(wait int) int {
+// poll fetches events, and waits for some if wait is -1.
+func (l *Loop) poll(wait int) int {
 	n, err := epollWait(l.epoll, l.events[:], wait)
 	if err != nil && !errors.Is(err, unix.EINTR) {
-		panic(fmt.Sprintf("epoll_wait: %v", err)) // only of a descriptor that is none
+		panic(fmt.Sprintf("epoll_wait: %v", err)) // only with an invalid descriptor
 	}
 	return max(n, 0)
 }
@@ -159,22 +158,21 @@ func (l *Loop) look(wait int) int {
 // Listen calls fn with each connection that arrives at the listening socket fd, as a non-blocking descriptor. fd must not block, and its owner closes
 // it. Call Listen before Run.
 func (l *Loop) Listen(fd int, fn func(fd int)) error {
-	l.others[int32(fd)] = func() { l.acceptAll(fd, fn) }
+	l.handlers[int32(fd)] = func() { l.acceptAll(fd, fn) }
 	return l.watch(unix.EPOLL_CTL_ADD, fd, 0, unix.EPOLLIN)
 }
 
-// Hear calls fn when something has been written to fd, an eventfd of another owner that nobody needs to read: once for everything since the last
-// call. Call Hear before Run.
-func (l *Loop) Hear(fd int, fn func()) error {
-	l.others[int32(fd)] = fn
+// WatchEventFD calls fn when something has been written to fd, once for all writes since the last call. fd is an eventfd that belongs to the caller and need not be read. Call WatchEventFD before Run.
+func (l *Loop) WatchEventFD(fd int, fn func()) error {
+	l.handlers[int32(fd)] = fn
 	return l.watch(unix.EPOLL_CTL_ADD, fd, 0, unix.EPOLLIN|unix.EPOLLET)
 }
 
 // Add serves fd, which must not block. From now on it belongs to the loop.
 func (l *Loop) Add(fd int) (*Conn, error) {
 	l.serial++
-	c := &Conn{loop: l, fd: fd, serial: l.serial, wants: unix.EPOLLIN}
-	if err := l.watch(unix.EPOLL_CTL_ADD, fd, c.serial, c.wants); err != nil {
+	c := &Conn{loop: l, fd: fd, serial: l.serial, events: unix.EPOLLIN}
+	if err := l.watch(unix.EPOLL_CTL_ADD, fd, c.serial, c.events); err != nil {
 		unix.Close(fd)
 		return nil, err
 	}
@@ -202,16 +200,16 @@ func (l *Loop) connOf(e *unix.EpollEvent) *Conn {
 	return nil
 }
 
-// event handles one.
-func (l *Loop) event(e *unix.EpollEvent) {
+// handleEvent handles one event.
+func (l *Loop) handleEvent(e *unix.EpollEvent) {
 	fd := int(e.Fd)
-	if fd == l.bell {
-		silence(fd)
+	if fd == l.wakeFD {
+		drainEventFD(fd)
 		return
 	}
 	c := l.connOf(e)
 	if c == nil {
-		if fn := l.others[e.Fd]; fn != nil {
+		if fn := l.handlers[e.Fd]; fn != nil {
 			fn()
 		}
 		return
@@ -221,7 +219,7 @@ func (l *Loop) event(e *unix.EpollEvent) {
 	}
 	switch {
 	case c.closed:
-	case c.deaf:
+	case c.readClosed:
 		if e.Events&(unix.EPOLLHUP|unix.EPOLLERR) != 0 {
 			c.Owner.Ended(unix.ECONNRESET)
 		}
@@ -239,7 +237,7 @@ func (l *Loop) acceptAll(listener int, fn func(fd int)) {
 			fn(fd)
 		case errors.Is(err, unix.EINTR), errors.Is(err, unix.ECONNABORTED):
 		case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE):
-			l.turnAway(listener)
+			l.rejectOne(listener)
 			return
 		default:
 			return
@@ -247,12 +245,11 @@ func (l *Loop) acceptAll(listener int, fn func(fd int)) {
 	}
 }
 
-// turnAway closes one connection for which there is no descriptor. It gives up the spare one for that moment. If the connection stayed in the queue,
-// it would raise an event for ever.
-func (l *Loop) turnAway(listener int) {
-	unix.Close(l.spare)
+// rejectOne closes one connection for which there is no descriptor, by briefly releasing the spare one. If the connection stayed in the accept queue, it would raise events forever.
+func (l *Loop) rejectOne(listener int) {
+	unix.Close(l.spareFD)
 	if fd, _, err := unix.Accept4(listener, unix.SOCK_CLOEXEC); err == nil {
 		unix.Close(fd)
 	}
-	l.spare, _ = unix.Dup(l.bell)
+	l.spareFD, _ = unix.Dup(l.wakeFD)
 }

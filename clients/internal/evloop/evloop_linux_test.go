@@ -39,9 +39,9 @@ func (e *echo) Begin() {
 	e.inside = true
 }
 
-func (e *echo) End()         { e.inside = false; e.brackets++ }
-func (e *echo) Rest() Rest   { e.sleeps++; return AsThread + Rest(e.sleeps/2%4) }
-func (e *echo) Posted() bool { e.mu.Lock(); defer e.mu.Unlock(); return len(e.posted) > 0 }
+func (e *echo) End()               { e.inside = false; e.brackets++ }
+func (e *echo) WaitMode() WaitMode { e.sleeps++; return WaitInSyscall + WaitMode(e.sleeps/2%4) }
+func (e *echo) Posted() bool       { e.mu.Lock(); defer e.mu.Unlock(); return len(e.posted) > 0 }
 func (e *echo) Idle() bool {
 	e.mu.Lock()
 	todo := e.posted
@@ -61,7 +61,7 @@ func (e *echo) post(fn func()) {
 }
 
 func (c *echoConn) Received(b []byte) { c.c.Write(b) }
-func (c *echoConn) Taken()            { c.taken.Add(1) }
+func (c *echoConn) Drained()          { c.taken.Add(1) }
 func (c *echoConn) Ended(err error) {
 	if err == nil && c.c.Buffered() > 0 { // the client may still want the rest
 		return
@@ -146,7 +146,7 @@ func TestManyClients(t *testing.T) {
 	group.Wait()
 }
 
-// TestSlowReader: bytes that a client does not take are kept. They all arrive, in order, and the owner hears of it.
+// TestSlowReader: bytes that a client does not read are buffered. They all arrive in order, and the owner is notified.
 func TestSlowReader(t *testing.T) {
 	_, ln, made := start(t, "tcp", "127.0.0.1:0")
 	c := dial(t, ln)
@@ -173,9 +173,8 @@ func TestSlowReader(t *testing.T) {
 	}
 }
 
-// TestLittleForMany: short replies for many clients leave together, and no client reads. Bytes beyond a socket's room are kept in order, and a client
-// that has gone does not hold up the others.
-func TestLittleForMany(t *testing.T) {
+// TestShortRepliesToManyClients: short replies for many clients are sent together, and no client reads. Bytes beyond a socket's capacity are buffered in order, and a client that has disconnected does not delay the others.
+func TestShortRepliesToManyClients(t *testing.T) {
 	const rounds = 12_000
 	e, ln, made := start(t, "tcp", "127.0.0.1:0")
 	var clients [5]net.Conn
@@ -215,8 +214,8 @@ func TestLittleForMany(t *testing.T) {
 	<-owners[4].ended
 }
 
-// TestLastWords: bytes written right before a connection is closed are sent.
-func TestLastWords(t *testing.T) {
+// TestWriteBeforeClose: bytes written right before a connection is closed are sent.
+func TestWriteBeforeClose(t *testing.T) {
 	e, ln, made := start(t, "tcp", "127.0.0.1:0")
 	var clients [5]net.Conn
 	var owners [5]*echoConn
@@ -287,7 +286,7 @@ func TestWake(t *testing.T) {
 	group.Wait()
 }
 
-// TestDescriptorsAreReused: an event of a connection that was closed in the same look does not reach the next connection with its descriptor.
+// TestDescriptorsAreReused: an event of a connection that was closed in the same poll does not reach the next connection with its descriptor.
 func TestDescriptorsAreReused(t *testing.T) {
 	e, ln, made := start(t, "tcp", "127.0.0.1:0")
 	for range 200 {

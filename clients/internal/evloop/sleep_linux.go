@@ -11,61 +11,59 @@ import (
 )
 
 const (
-	awake     Rest = 0
-	patience       = time.Millisecond // of ForWake
-	napLength      = 50 * time.Microsecond
+	awake       WaitMode = 0
+	wakeWaitMax          = time.Millisecond // for WaitForWake
+	briefWait            = 50 * time.Microsecond
 )
 
-// sleep waits for events, unless something was posted since the last check. A goroutine that posts after the check sees that the loop is asleep, and
-// wakes it.
+// sleep waits for events, unless something was posted since the last check. A goroutine that posts after the check sees that the loop is asleep, and wakes it.
 //
-// First the loop yields once. Its thread can then run a goroutine that just became ready, instead of waking another thread for it. With 50 clients
-// that write one key at a time this saves a fifth of the processor time.
-func (l *Loop) sleep(t Turns) int {
+// First the loop yields once. Its thread can then run a goroutine that just became ready, instead of waking another thread for it. With 50 clients that write one key at a time, this saves a fifth of the CPU time.
+func (l *Loop) sleep(t Handler) int {
 	runtime.Gosched()
-	rest := t.Rest()
-	if rest == Parked && !l.parking.init(l) {
-		rest = AsThread
+	mode := t.WaitMode()
+	if mode == WaitParked && !l.parking.init(l) {
+		mode = WaitInSyscall
 	}
-	if rest == Nap {
-		nap(napLength)
-		return l.look(0)
+	if mode == WaitBriefly {
+		shortSleep(briefWait)
+		return l.poll(0)
 	}
-	if rest == AsThread {
-		if n := l.look(0); n > 0 {
+	if mode == WaitInSyscall {
+		if n := l.poll(0); n > 0 {
 			return n
 		}
 	}
-	l.asleep.Store(int32(rest))
-	if t.Posted() || l.ends.Load() {
-		l.asleep.Store(int32(awake))
+	l.waitMode.Store(int32(mode))
+	if t.Posted() || l.stopping.Load() {
+		l.waitMode.Store(int32(awake))
 		return 0
 	}
 	n := 0
-	switch rest {
-	case AsThread:
-		n = l.look(-1)
-	case Parked:
+	switch mode {
+	case WaitInSyscall:
+		n = l.poll(-1)
+	case WaitParked:
 		n = l.parking.wait()
-	case ForWake:
-		l.await()
+	case WaitForWake:
+		l.awaitWake()
 	}
-	l.asleep.Store(int32(awake))
-	if rest == ForWake {
+	l.waitMode.Store(int32(awake))
+	if mode == WaitForWake {
 		t.Begin()
 		t.End() // answers clients whose requests were posted, before others are read
 		l.Flush()
-		n = l.look(0)
+		n = l.poll(0)
 	}
 	return n
 }
 
-// await returns after Wake, or when its patience ends.
-func (l *Loop) await() {
+// awaitWake returns after Wake, or after wakeWaitMax.
+func (l *Loop) awaitWake() {
 	if l.timer == nil {
-		l.timer = time.NewTimer(patience)
+		l.timer = time.NewTimer(wakeWaitMax)
 	} else {
-		l.timer.Reset(patience)
+		l.timer.Reset(wakeWaitMax)
 	}
 	select {
 	case <-l.signal:
@@ -73,25 +71,23 @@ func (l *Loop) await() {
 	}
 }
 
-// parking lets a loop sleep as a goroutine that waits for a socket: Go's own poller watches the loop's epoll. So no thread waits in a system call.
-// Go's monitor would look after such a thread every 20 us, and would give its processor to another one.
+// parking lets a loop sleep like a goroutine that waits for a socket: Go's own poller watches the loop's epoll descriptor, so no thread waits in a system call. Go's sysmon would check such a thread every 20 us, and would hand its processor to another thread.
 //
-// Other goroutines that work on a request find a thread and a processor at once. The price is a few microseconds until the loop sees an event, which
-// only a single client notices.
+// Other goroutines that work on a request find a thread and a processor at once. The price is a few microseconds until the loop sees an event, which only a single client notices.
 type parking struct {
-	file *os.File // the loop's epoll, by another descriptor; nil until it is needed
-	raw  syscall.RawConn
-	look func(uintptr) bool
-	n    int  // events that look found
-	none bool // Go's poller refused it
+	file        *os.File // a duplicate of the loop's epoll descriptor; nil until it is needed
+	raw         syscall.RawConn
+	poll        func(uintptr) bool
+	n           int  // events that poll found
+	unsupported bool // Go's poller refused it
 }
 
 // init reports whether the loop can sleep this way.
 func (p *parking) init(l *Loop) bool {
-	if p.file != nil || p.none {
-		return !p.none
+	if p.file != nil || p.unsupported {
+		return !p.unsupported
 	}
-	p.none = true
+	p.unsupported = true
 	fd, err := unix.FcntlInt(uintptr(l.epoll), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return false
@@ -106,9 +102,9 @@ func (p *parking) init(l *Loop) bool {
 		file.Close()
 		return false
 	}
-	p.file, p.raw, p.none = file, raw, false
-	p.look = func(uintptr) bool {
-		p.n = l.look(0)
+	p.file, p.raw, p.unsupported = file, raw, false
+	p.poll = func(uintptr) bool {
+		p.n = l.poll(0)
 		return p.n > 0 // if there is none, the poller waits for the next event
 	}
 	return true
@@ -117,12 +113,12 @@ func (p *parking) init(l *Loop) bool {
 // wait returns the number of events. It is 0 after wake, or if the poller refuses the descriptor.
 func (p *parking) wait() int {
 	p.n = 0
-	switch err := p.raw.Read(p.look); {
+	switch err := p.raw.Read(p.poll); {
 	case err == nil:
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		_ = p.file.SetReadDeadline(time.Time{}) // of a file that has had one
+		_ = p.file.SetReadDeadline(time.Time{}) // cannot fail: the file has had a deadline
 	default:
-		p.none = true
+		p.unsupported = true
 	}
 	return p.n
 }

@@ -29,9 +29,9 @@ func plain(n int, err error) (int, syscall.Errno) {
 
 func ring(fd int) { _, _ = unix.Write(fd, binary.NativeEndian.AppendUint64(nil, 1)) }
 
-func silence(fd int) { _, _ = unix.Read(fd, make([]byte, 8)) }
+func drainEventFD(fd int) { _, _ = unix.Read(fd, make([]byte, 8)) }
 
-func nap(d time.Duration) { time.Sleep(d) }
+func shortSleep(d time.Duration) { time.Sleep(d) }
 
 func epollWait(epoll int, events []unix.EpollEvent, wait int) (int, error) {
 	return unix.EpollWait(epoll, events, wait)

@@ -14,14 +14,14 @@ import (
 // Remember. When a write is applied, Changed looks up the clients to notify. The zero value is ready for use once Post is set, and any goroutine may use it.
 type Caches[O comparable] struct {
 	// Post delivers notices to the owners of the caches. It must not block.
-	Post func([]Notice[O])
-	on   atomic.Int64 // number of caches. While it is 0, a write only has to read this field
+	Post  func([]Notice[O])
+	count atomic.Int64 // number of caches. While it is 0, a write only has to read this field
 
 	mu       sync.Mutex // innermost: no other lock is taken while it is held
 	byID     map[Client]*Cache[O]
 	ids      map[O]Client
-	made     Client // number of the newest cache
-	most     int    // maximum number of remembered keys; 0 means no limit
+	lastID   Client // number of the newest cache
+	keysMax  int    // maximum number of remembered keys; 0 means no limit
 	keys     Keys
 	prefixes Prefixes
 	notices  []Notice[O] // for writes that are applied, but not yet committed to the engine
@@ -40,7 +40,7 @@ type Cache[O comparable] struct {
 }
 
 const (
-	prefixBytes    = 200 // memory of a prefix without its text, about
+	prefixBytes    = 200 // approximate memory of a prefix without its text
 	prefixesDegree = 16
 )
 
@@ -58,10 +58,10 @@ const dropsPerRead = 16
 const shrinkStep = 1000
 
 // Any reports whether there is at least one cache.
-func (c *Caches[O]) Any() bool { return c.on.Load() > 0 }
+func (c *Caches[O]) Any() bool { return c.count.Load() > 0 }
 
 // Len returns the number of caches.
-func (c *Caches[O]) Len() int64 { return c.on.Load() }
+func (c *Caches[O]) Len() int64 { return c.count.Load() }
 
 // Join adds a cache for owner.
 func (c *Caches[O]) Join(owner O) *Cache[O] {
@@ -70,36 +70,36 @@ func (c *Caches[O]) Join(owner O) *Cache[O] {
 	if c.byID == nil {
 		c.byID, c.ids = map[Client]*Cache[O]{}, map[O]Client{}
 	}
-	c.made++
-	own := &Cache[O]{Owner: owner, id: c.made, prefixes: btree.NewOrderedG[string](prefixesDegree)}
-	c.byID[own.id], c.ids[owner] = own, own.id
-	c.keys.Join(own.id)
-	c.on.Add(1)
-	return own
+	c.lastID++
+	cache := &Cache[O]{Owner: owner, id: c.lastID, prefixes: btree.NewOrderedG[string](prefixesDegree)}
+	c.byID[cache.id], c.ids[owner] = cache, cache.id
+	c.keys.Join(cache.id)
+	c.count.Add(1)
+	return cache
 }
 
 // Set changes the options of a cache and adds prefixes to it.
-func (c *Caches[O]) Set(own *Cache[O], broadcast, noLoop bool, prefixes []string) {
+func (c *Caches[O]) Set(cache *Cache[O], broadcast, noLoop bool, prefixes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own.broadcast, own.noLoop = broadcast, noLoop
+	cache.broadcast, cache.noLoop = broadcast, noLoop
 	for _, prefix := range prefixes {
-		if _, there := own.prefixes.ReplaceOrInsert(prefix); !there {
-			own.bytes += prefixBytes + len(prefix)
-			c.prefixes.Add(own.id, prefix)
+		if _, found := cache.prefixes.ReplaceOrInsert(prefix); !found {
+			cache.bytes += prefixBytes + len(prefix)
+			c.prefixes.Add(cache.id, prefix)
 		}
 	}
 }
 
 // Broadcast reports whether the client is notified of all keys with its prefixes. Only the owner's goroutine may call the methods of a Cache.
-func (own *Cache[O]) Broadcast() bool { return own.broadcast }
+func (cache *Cache[O]) Broadcast() bool { return cache.broadcast }
 
 // NoLoop reports whether the client is not notified of its own writes.
-func (own *Cache[O]) NoLoop() bool { return own.noLoop }
+func (cache *Cache[O]) NoLoop() bool { return cache.noLoop }
 
 // Prefixes returns the client's prefixes, sorted.
-func (own *Cache[O]) Prefixes() (list []string) {
-	own.prefixes.Ascend(func(prefix string) bool {
+func (cache *Cache[O]) Prefixes() (list []string) {
+	cache.prefixes.Ascend(func(prefix string) bool {
 		list = append(list, prefix)
 		return true
 	})
@@ -107,42 +107,42 @@ func (own *Cache[O]) Prefixes() (list []string) {
 }
 
 // Size returns how many prefixes the client has, and their memory.
-func (own *Cache[O]) Size() (prefixes, bytes int) { return own.prefixes.Len(), own.bytes }
+func (cache *Cache[O]) Size() (prefixes, bytes int) { return cache.prefixes.Len(), cache.bytes }
 
 // Overlap returns a prefix of the client that overlaps with a new one. The client's prefixes do not overlap with each other, except for the empty
 // one. So only that one and the two neighbours in sorted order can.
-func (own *Cache[O]) Overlap(prefix string) (other string, found bool) {
+func (cache *Cache[O]) Overlap(prefix string) (other string, found bool) {
 	var near []string
 	one := func(p string) bool {
 		near = append(near, p)
 		return false
 	}
-	own.prefixes.Ascend(one)
-	own.prefixes.DescendLessOrEqual(prefix, one)
-	own.prefixes.AscendGreaterOrEqual(prefix, one)
+	cache.prefixes.Ascend(one)
+	cache.prefixes.DescendLessOrEqual(prefix, one)
+	cache.prefixes.AscendGreaterOrEqual(prefix, one)
 	return Overlap(prefix, near)
 }
 
 // Leave removes a cache.
-func (c *Caches[O]) Leave(own *Cache[O]) {
+func (c *Caches[O]) Leave(cache *Cache[O]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, prefix := range own.Prefixes() {
-		c.prefixes.Remove(own.id, prefix)
+	for _, prefix := range cache.Prefixes() {
+		c.prefixes.Remove(cache.id, prefix)
 	}
-	c.keys.Leave(own.id)
-	delete(c.byID, own.id)
-	delete(c.ids, own.Owner)
-	c.on.Add(-1)
+	c.keys.Leave(cache.id)
+	delete(c.byID, cache.id)
+	delete(c.ids, cache.Owner)
+	c.count.Add(-1)
 }
 
 // Remember records that a client keeps the keys at the indexes at of a command's arguments. No write may be
 // applied between the read of the keys and this call. So the caller holds the store's lock for both, or calls Remember before the read.
-func (c *Caches[O]) Remember(own *Cache[O], args [][]byte, at []int) {
+func (c *Caches[O]) Remember(cache *Cache[O], args [][]byte, at []int) {
 	c.mu.Lock()
 	for _, i := range at {
 		if i < len(args) {
-			c.keys.Add(own.id, args[i])
+			c.keys.Add(cache.id, args[i])
 		}
 	}
 	dropped := c.drop(dropsPerRead)
@@ -151,22 +151,22 @@ func (c *Caches[O]) Remember(own *Cache[O], args [][]byte, at []int) {
 }
 
 // RememberKeys is Remember for a list of keys.
-func (c *Caches[O]) RememberKeys(own *Cache[O], keys [][]byte) {
+func (c *Caches[O]) RememberKeys(cache *Cache[O], keys [][]byte) {
 	c.mu.Lock()
 	for _, key := range keys {
-		c.keys.Add(own.id, key)
+		c.keys.Add(cache.id, key)
 	}
 	dropped := c.drop(dropsPerRead)
 	c.mu.Unlock()
 	c.post(dropped)
 }
 
-// Fresh returns those keys at the indexes at of args that are not yet remembered for the client.
-func (c *Caches[O]) Fresh(own *Cache[O], args [][]byte, at []int) (keys [][]byte) {
+// Untracked returns those keys at the indexes at of args that are not yet remembered for the client.
+func (c *Caches[O]) Untracked(cache *Cache[O], args [][]byte, at []int) (keys [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, i := range at {
-		if !c.keys.Keeps(own.id, args[i]) {
+		if !c.keys.Has(cache.id, args[i]) {
 			keys = append(keys, args[i])
 		}
 	}
@@ -174,35 +174,34 @@ func (c *Caches[O]) Fresh(own *Cache[O], args [][]byte, at []int) (keys [][]byte
 }
 
 // Forget undoes Remember for the given keys.
-func (c *Caches[O]) Forget(own *Cache[O], keys [][]byte) {
+func (c *Caches[O]) Forget(cache *Cache[O], keys [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, key := range keys {
-		c.keys.Remove(own.id, key)
+		c.keys.Remove(cache.id, key)
 	}
 }
 
 // Limit sets the maximum number of remembered keys; 0 means no limit. Limit itself drops no keys: Shrink does.
-func (c *Caches[O]) Limit(most int64) {
+func (c *Caches[O]) Limit(limit int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.most = int(most)
+	c.keysMax = int(limit)
 }
 
 // Shrink drops some of the keys beyond the limit, and reports whether there are still too many.
 func (c *Caches[O]) Shrink() (more bool) {
 	c.mu.Lock()
 	dropped := c.drop(shrinkStep)
-	more = c.most > 0 && c.keys.Len() > c.most
+	more = c.keysMax > 0 && c.keys.Len() > c.keysMax
 	c.mu.Unlock()
 	c.post(dropped)
 	return more
 }
 
-// drop forgets up to most of the keys beyond the limit. It returns notices for the clients that keep these keys, since they will not be notified when the
-// keys change.
-func (c *Caches[O]) drop(most int) (list []Notice[O]) {
-	for ; most > 0 && c.most > 0 && c.keys.Len() > c.most; most-- {
+// drop forgets at most limit of the keys beyond the maximum. It returns notices for the clients that cache these keys, since they will not be notified when the keys change.
+func (c *Caches[O]) drop(limit int) (list []Notice[O]) {
+	for ; limit > 0 && c.keysMax > 0 && c.keys.Len() > c.keysMax; limit-- {
 		key, by := c.keys.Drop()
 		for _, id := range by {
 			if to := c.byID[id]; to != nil {
@@ -213,8 +212,7 @@ func (c *Caches[O]) drop(most int) (list []Notice[O]) {
 	return list
 }
 
-// Changed prepares notices for the changes of one applied request. Tell sends them. The caller holds the store's lock. by is the session that made the
-// changes, whether it has a cache or not. It is the zero value if no session on this node made them. now is log time.
+// Changed prepares notices for the changes of one applied request. SendNotices sends them. The caller holds the store's lock. by is the session that made the changes, whether it has a cache or not. It is the zero value if no session on this node made them. now is log time.
 func (c *Caches[O]) Changed(changes []mvcc.Change, by O, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -227,7 +225,7 @@ func (c *Caches[O]) Changed(changes []mvcc.Change, by O, now int64) {
 		case last != nil && bytes.Equal(last, change.Key): // another element of the same key
 		default:
 			last = change.Key
-			if ended := change.Old.Deadline; change.Kind == mvcc.ChangeDelete && ended != 0 && ended <= now {
+			if deadline := change.Old.Deadline; change.Kind == mvcc.ChangeDelete && deadline != 0 && deadline <= now {
 				c.changedKey(change.Key, nobody) // the key expired: no client has deleted it
 			} else {
 				c.changedKey(change.Key, by)
@@ -257,20 +255,20 @@ func (c *Caches[O]) forgetAll() {
 	}
 }
 
-// Emptied notifies all clients that their whole caches are invalid. The caller calls it when the state of the node was replaced, or when the node may lack
+// InvalidateAll notifies all clients that their whole caches are invalid. The caller calls it when the state of the node was replaced, or when the node may lack
 // writes of other nodes.
-func (c *Caches[O]) Emptied() {
+func (c *Caches[O]) InvalidateAll() {
 	if !c.Any() {
 		return
 	}
 	c.mu.Lock()
 	c.forgetAll()
 	c.mu.Unlock()
-	c.Tell()
+	c.SendNotices()
 }
 
-// Tell sends the notices for the writes that were applied since the last call. The caller calls it as soon as these writes are committed to the engine.
-func (c *Caches[O]) Tell() {
+// SendNotices sends the notices for the writes that were applied since the last call. The caller calls it as soon as these writes are committed to the engine.
+func (c *Caches[O]) SendNotices() {
 	if !c.Any() {
 		return
 	}
@@ -285,8 +283,8 @@ func (c *Caches[O]) Tell() {
 		for _, id := range clients {
 			if to := c.byID[id]; !to.noLoop {
 				list = append(list, Notice[O]{to, names})
-			} else if own := changedByOthers(keys, id); len(own) > 0 {
-				list = append(list, Notice[O]{to, own})
+			} else if cache := changedByOthers(keys, id); len(cache) > 0 {
+				list = append(list, Notice[O]{to, cache})
 			}
 		}
 	})

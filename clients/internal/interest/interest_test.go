@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// slow is what Keys must be like: for each client the keys that it keeps.
+// slow is the model for Keys: for each client, the keys that it caches.
 type slow map[Client]map[string]bool
 
 func (s slow) take(key string) (by []Client) {
@@ -55,7 +55,7 @@ func TestKeysLikeModel(t *testing.T) {
 				}
 			case n < 66:
 				c := someone()
-				if got, want := keys.Keeps(c, []byte(key)), model[c][key]; got != want && model[c] != nil {
+				if got, want := keys.Has(c, []byte(key)), model[c][key]; got != want && model[c] != nil {
 					t.Fatalf("seed %d, step %d: Keeps(%d, %s) = %t, want %t", seed, step, c, key, got, want)
 				}
 				keys.Remove(c, []byte(key))
@@ -75,26 +75,26 @@ func TestKeysLikeModel(t *testing.T) {
 	}
 }
 
-// checkKeys holds the structure to its invariants. It may still have clients that have left, but no key that nobody ever read.
+// checkKeys checks the structure's invariants. It may still have clients that have left, but no key that was never read.
 func checkKeys(t *testing.T, k *Keys, model slow) {
 	t.Helper()
 	items := 0
 	for i, h := range k.list {
-		items += len(h.by)
-		if k.place[h.key] != i || !slices.IsSorted(h.by) {
-			t.Fatalf("%s is at %d with %v, and its place is %d", h.key, i, h.by, k.place[h.key])
+		items += len(h.clients)
+		if k.index[h.key] != i || !slices.IsSorted(h.clients) {
+			t.Fatalf("%s is at %d with %v, and its place is %d", h.key, i, h.clients, k.index[h.key])
 		}
 	}
-	kept := 0
+	cached := 0
 	for _, keys := range model {
-		kept += len(keys)
+		cached += len(keys)
 	}
-	if len(k.place) != len(k.list) || items != k.Items() || kept > items {
-		t.Fatalf("%d keys at %d places; %d items, counted %d; clients keep %d", len(k.list), len(k.place), items, k.Items(), kept)
+	if len(k.index) != len(k.list) || items != k.Items() || cached > items {
+		t.Fatalf("%d keys at %d places; %d items, counted %d; clients keep %d", len(k.list), len(k.index), items, k.Items(), cached)
 	}
 }
 
-// TestKeysForgetClients: a client that has left takes no room for long, though its keys never change.
+// TestKeysForgetClients: a client that has left soon uses no memory, even if its keys never change.
 func TestKeysForgetClients(t *testing.T) {
 	var keys Keys
 	keys.Join(1)
@@ -114,7 +114,7 @@ func TestKeysForgetClients(t *testing.T) {
 	}
 }
 
-// TestPrefixesLikeModel compares what clients hear with what HasPrefix says.
+// TestPrefixesLikeModel compares the notifications with the results of HasPrefix.
 func TestPrefixesLikeModel(t *testing.T) {
 	type listening struct {
 		c      Client
@@ -185,7 +185,7 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
-// TestOverlapsAgainstAllPairs holds the quick searches for overlaps against the comparison of all pairs.
+// TestOverlapsAgainstAllPairs compares the fast searches for overlaps with a comparison of all pairs.
 func TestOverlapsAgainstAllPairs(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {

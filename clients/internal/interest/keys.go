@@ -18,42 +18,41 @@ const sweepStep = 2
 //	1 leaves                       a: 1          a is removed when it changes, or when the sweep reaches it
 //	2 leaves                                     no client is left, so all keys are removed at once
 type Keys struct {
-	here  map[Client]struct{} // clients that have joined and not left
-	place map[string]int      // index of each key in list
-	list  []kept
-	items int // number of pairs of a key and a client that keeps it
-	hand  int // index in list of the next key for the sweep or for Drop
-	// sweep is how many keys the sweep still has to check. It restarts when a client leaves. Since keys move within list, a sweep may miss some. A later
-	// sweep finds them.
-	sweep int
+	active map[Client]struct{} // clients that have joined and not left
+	index  map[string]int      // index of each key in list
+	list   []trackedKey
+	items  int // number of pairs of a key and a client that keeps it
+	cursor int // index in list of the next key for the sweep or for Drop
+	// sweepRemaining is how many keys the sweep still has to check. The sweep restarts when a client leaves. Since keys move within list, a sweep may miss some. A later sweep finds them.
+	sweepRemaining int
 }
 
-type kept struct {
-	key string
-	by  []Client // sorted
+type trackedKey struct {
+	key     string
+	clients []Client // sorted
 }
 
 // Join lets a client add keys.
 func (k *Keys) Join(c Client) {
-	if k.here == nil {
-		k.here, k.place = map[Client]struct{}{}, map[string]int{}
+	if k.active == nil {
+		k.active, k.index = map[Client]struct{}{}, map[string]int{}
 	}
-	k.here[c] = struct{}{}
+	k.active[c] = struct{}{}
 }
 
 // Leave removes a client. The sweep removes it from the keys later.
 func (k *Keys) Leave(c Client) {
-	delete(k.here, c)
-	k.sweep = len(k.list)
-	if len(k.here) == 0 {
+	delete(k.active, c)
+	k.sweepRemaining = len(k.list)
+	if len(k.active) == 0 {
 		k.Clear()
 	}
 }
 
 // Clear removes all keys.
 func (k *Keys) Clear() {
-	k.place, k.list = map[string]int{}, nil
-	k.items, k.hand, k.sweep = 0, 0, 0
+	k.index, k.list = map[string]int{}, nil
+	k.items, k.cursor, k.sweepRemaining = 0, 0, 0
 }
 
 // Len returns the number of keys.
@@ -64,54 +63,54 @@ func (k *Keys) Items() int { return k.items }
 
 // Add records that a client keeps a key. It does nothing if the client has not joined or has left.
 func (k *Keys) Add(c Client, key []byte) {
-	if _, here := k.here[c]; !here {
+	if _, active := k.active[c]; !active {
 		return
 	}
-	k.clean(sweepStep)
-	i, known := k.place[string(key)]
+	k.sweep(sweepStep)
+	i, known := k.index[string(key)]
 	if !known {
 		name := string(key)
 		i = len(k.list)
-		k.place[name] = i
-		k.list = append(k.list, kept{key: name})
+		k.index[name] = i
+		k.list = append(k.list, trackedKey{key: name})
 	}
-	at, there := slices.BinarySearch(k.list[i].by, c)
-	if !there {
-		k.list[i].by = slices.Insert(k.list[i].by, at, c)
+	at, found := slices.BinarySearch(k.list[i].clients, c)
+	if !found {
+		k.list[i].clients = slices.Insert(k.list[i].clients, at, c)
 		k.items++
 	}
 }
 
-// Keeps reports whether a client keeps a key.
-func (k *Keys) Keeps(c Client, key []byte) bool {
-	i, known := k.place[string(key)]
+// Has reports whether a client keeps a key.
+func (k *Keys) Has(c Client, key []byte) bool {
+	i, known := k.index[string(key)]
 	if !known {
 		return false
 	}
-	_, keeps := slices.BinarySearch(k.list[i].by, c)
-	return keeps
+	_, found := slices.BinarySearch(k.list[i].clients, c)
+	return found
 }
 
 // Remove undoes Add.
 func (k *Keys) Remove(c Client, key []byte) {
-	i, known := k.place[string(key)]
+	i, known := k.index[string(key)]
 	if !known {
 		return
 	}
-	at, keeps := slices.BinarySearch(k.list[i].by, c)
+	at, found := slices.BinarySearch(k.list[i].clients, c)
 	switch {
-	case !keeps:
-	case len(k.list[i].by) == 1:
+	case !found:
+	case len(k.list[i].clients) == 1:
 		k.remove(i)
 	default:
-		k.list[i].by = slices.Delete(k.list[i].by, at, at+1)
+		k.list[i].clients = slices.Delete(k.list[i].clients, at, at+1)
 		k.items--
 	}
 }
 
 // Take removes a key and returns the clients that keep it.
 func (k *Keys) Take(key []byte) []Client {
-	i, known := k.place[string(key)]
+	i, known := k.index[string(key)]
 	if !known {
 		return nil
 	}
@@ -120,55 +119,55 @@ func (k *Keys) Take(key []byte) []Client {
 
 // Drop removes an arbitrary key, and returns it with the clients that keep it. There must be at least one key.
 func (k *Keys) Drop() (key string, by []Client) {
-	k.turn()
-	key = k.list[k.hand].key
-	return key, k.take(k.hand)
+	k.wrapCursor()
+	key = k.list[k.cursor].key
+	return key, k.take(k.cursor)
 }
 
 func (k *Keys) take(i int) []Client {
-	by := k.list[i].by
+	by := k.list[i].clients
 	k.remove(i)
-	return slices.DeleteFunc(by, k.left)
+	return slices.DeleteFunc(by, k.hasLeft)
 }
 
-func (k *Keys) left(c Client) bool {
-	_, here := k.here[c]
-	return !here
+func (k *Keys) hasLeft(c Client) bool {
+	_, active := k.active[c]
+	return !active
 }
 
-// remove removes the key at index i of list, and moves the last key to its place.
+// remove removes the key at index i of list, and moves the last key to that index.
 func (k *Keys) remove(i int) {
-	k.items -= len(k.list[i].by)
-	delete(k.place, k.list[i].key)
+	k.items -= len(k.list[i].clients)
+	delete(k.index, k.list[i].key)
 	last := len(k.list) - 1
 	if i != last {
 		k.list[i] = k.list[last]
-		k.place[k.list[i].key] = i
+		k.index[k.list[i].key] = i
 	}
-	k.list[last] = kept{}
+	k.list[last] = trackedKey{}
 	k.list = k.list[:last]
 }
 
-// turn moves the hand to the first key if it is past the last key.
-func (k *Keys) turn() {
-	if k.hand >= len(k.list) {
-		k.hand = 0
+// wrapCursor moves the cursor to the first key if it is beyond the last key.
+func (k *Keys) wrapCursor() {
+	if k.cursor >= len(k.list) {
+		k.cursor = 0
 	}
 }
 
-// clean continues the sweep: it removes the clients that have left from the next few keys.
-func (k *Keys) clean(keys int) {
-	for ; keys > 0 && k.sweep > 0 && len(k.list) > 0; keys-- {
-		k.sweep--
-		k.turn()
-		h := &k.list[k.hand]
-		before := len(h.by)
-		h.by = slices.DeleteFunc(h.by, k.left)
-		k.items -= before - len(h.by)
-		if len(h.by) == 0 {
-			k.remove(k.hand)
+// sweep continues the sweep: it removes the clients that have left from the next few keys.
+func (k *Keys) sweep(keys int) {
+	for ; keys > 0 && k.sweepRemaining > 0 && len(k.list) > 0; keys-- {
+		k.sweepRemaining--
+		k.wrapCursor()
+		h := &k.list[k.cursor]
+		before := len(h.clients)
+		h.clients = slices.DeleteFunc(h.clients, k.hasLeft)
+		k.items -= before - len(h.clients)
+		if len(h.clients) == 0 {
+			k.remove(k.cursor)
 			continue
 		}
-		k.hand++
+		k.cursor++
 	}
 }

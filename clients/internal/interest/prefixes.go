@@ -11,17 +11,17 @@ import (
 //	1 and 2 subscribe to user:, 2 also to job:
 //	user:7, job:1 and user:7 change        user: [user:7] for 1 and 2, job: [job:1] for 2
 type Prefixes struct {
-	groups   map[string]*group
-	lengths  []int       // the different lengths of the prefixes, sorted. Change looks up the first bytes of a key for each length
-	ofLength map[int]int // how many prefixes have each length
-	changed  []*group    // groups with changed keys
+	groups        map[string]*group
+	lengths       []int       // the different lengths of the prefixes, sorted. Change looks up the first bytes of a key for each length
+	countByLength map[int]int // how many prefixes have each length
+	changed       []*group    // groups with changed keys
 }
 
 type group struct {
 	prefix  string
 	clients []Client       // sorted
 	keys    []Changed      // changed since the last call of Take
-	place   map[string]int // index of each key in keys
+	index   map[string]int // index of each key in keys
 }
 
 // Changed is a key that has changed.
@@ -38,13 +38,13 @@ func (p *Prefixes) Add(c Client, prefix string) {
 	g := p.groups[prefix]
 	if g == nil {
 		if p.groups == nil {
-			p.groups, p.ofLength = map[string]*group{}, map[int]int{}
+			p.groups, p.countByLength = map[string]*group{}, map[int]int{}
 		}
 		g = &group{prefix: prefix}
 		p.groups[prefix] = g
 		p.count(len(prefix), 1)
 	}
-	if at, there := slices.BinarySearch(g.clients, c); !there {
+	if at, found := slices.BinarySearch(g.clients, c); !found {
 		g.clients = slices.Insert(g.clients, at, c)
 	}
 }
@@ -55,7 +55,7 @@ func (p *Prefixes) Remove(c Client, prefix string) {
 	if g == nil {
 		return
 	}
-	if at, there := slices.BinarySearch(g.clients, c); there {
+	if at, found := slices.BinarySearch(g.clients, c); found {
 		g.clients = slices.Delete(g.clients, at, at+1)
 	}
 	if len(g.clients) == 0 {
@@ -66,13 +66,13 @@ func (p *Prefixes) Remove(c Client, prefix string) {
 
 // count notes that there is one prefix more or less of a length.
 func (p *Prefixes) count(length, more int) {
-	p.ofLength[length] += more
-	switch at, there := slices.BinarySearch(p.lengths, length); {
-	case !there:
+	p.countByLength[length] += more
+	switch at, found := slices.BinarySearch(p.lengths, length); {
+	case !found:
 		p.lengths = slices.Insert(p.lengths, at, length)
-	case p.ofLength[length] == 0:
+	case p.countByLength[length] == 0:
 		p.lengths = slices.Delete(p.lengths, at, at+1)
-		delete(p.ofLength, length)
+		delete(p.countByLength, length)
 	}
 }
 
@@ -92,17 +92,17 @@ func (p *Prefixes) Change(key []byte, by Client) {
 }
 
 func (g *group) change(key []byte, by Client) {
-	if i, known := g.place[string(key)]; known {
+	if i, known := g.index[string(key)]; known {
 		if g.keys[i].By != by {
 			g.keys[i].By = 0
 		}
 		return
 	}
-	if g.place == nil {
-		g.place = map[string]int{}
+	if g.index == nil {
+		g.index = map[string]int{}
 	}
 	name := string(key)
-	g.place[name] = len(g.keys)
+	g.index[name] = len(g.keys)
 	g.keys = append(g.keys, Changed{name, by})
 }
 
@@ -113,7 +113,7 @@ func (p *Prefixes) Take(f func(clients []Client, keys []Changed)) {
 		if len(g.clients) > 0 {
 			f(g.clients, g.keys)
 		}
-		g.keys, g.place = nil, nil
+		g.keys, g.index = nil, nil
 	}
 	p.changed = p.changed[:0]
 }

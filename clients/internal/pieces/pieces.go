@@ -1,5 +1,4 @@
-// Package pieces queues the bytes that wait for a socket. Long replies come in pieces, and stay in them, since an event loop has no time to copy
-// them.
+// Package pieces queues the bytes that wait for a socket. Long replies arrive in pieces and are not joined, because an event loop has no time to copy them.
 package pieces
 
 import "bytes"
@@ -33,11 +32,11 @@ func (q *Queue) Write(b []byte) {
 	q.list[last], q.bytes = append(q.list[last], b...), q.bytes+len(b)
 }
 
-// Take removes the first piece, or most bytes of it, and gives them to the caller. The queue must not be empty.
-func (q *Queue) Take(most int) []byte {
+// Take removes the first piece, or at most limit bytes of it, and gives them to the caller. The queue must not be empty.
+func (q *Queue) Take(limit int) []byte {
 	piece := q.list[0]
-	if len(piece) > most {
-		piece, q.list[0] = piece[:most:most], piece[most:]
+	if len(piece) > limit {
+		piece, q.list[0] = piece[:limit:limit], piece[limit:]
 	} else {
 		q.list[0], q.list = nil, q.list[1:]
 	}

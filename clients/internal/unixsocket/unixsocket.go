@@ -16,8 +16,8 @@ const backlog = 511 // connections that wait to be accepted, as Redis has it; th
 
 // A process that was just killed still listens for a moment.
 const (
-	dyingMax   = time.Second
-	dyingEvery = 20 * time.Millisecond
+	staleWaitMax      = time.Second
+	stalePollInterval = 20 * time.Millisecond
 )
 
 // ErrInUse means that another process listens on the path.
@@ -30,15 +30,14 @@ var ErrNoSocket = errors.New("it is there and is no socket")
 type Listener struct {
 	*net.UnixListener
 	path string
-	made os.FileInfo
+	info os.FileInfo
 }
 
-// Listen makes a socket with these permissions, whatever the umask is; 0 leaves those that the umask gives. It takes the place of a
-// socket that a dead process left there.
+// Listen creates a socket with these permissions, whatever the umask is; 0 leaves those that the umask gives. It replaces a socket that a dead process left there.
 func Listen(path string, perm os.FileMode) (*Listener, error) {
-	err := clear(path)
-	for began := time.Now(); errors.Is(err, ErrInUse) && time.Since(began) < dyingMax; err = clear(path) {
-		time.Sleep(dyingEvery)
+	err := removeStale(path)
+	for began := time.Now(); errors.Is(err, ErrInUse) && time.Since(began) < staleWaitMax; err = removeStale(path) {
+		time.Sleep(stalePollInterval)
 	}
 	if err != nil {
 		return nil, err
@@ -54,7 +53,7 @@ func Listen(path string, perm os.FileMode) (*Listener, error) {
 		err = os.Chmod(path, perm) // nobody can connect before listen
 	}
 	if err == nil {
-		l.made, err = os.Lstat(path)
+		l.info, err = os.Lstat(path)
 	}
 	if err == nil {
 		err = os.NewSyscallError("listen", unix.Listen(fd, backlog))
@@ -71,8 +70,8 @@ func Listen(path string, perm os.FileMode) (*Listener, error) {
 	return l, nil
 }
 
-// clear removes the socket of a process that has ended.
-func clear(path string) error {
+// removeStale removes the socket of a process that has exited.
+func removeStale(path string) error {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -92,7 +91,7 @@ func clear(path string) error {
 	case errors.Is(err, unix.ECONNREFUSED):
 		return os.Remove(path)
 	}
-	return fmt.Errorf("%s: %w", path, ErrInUse) // also where it cannot be asked: its queue is full, or it is another user's
+	return fmt.Errorf("%s: %w", path, ErrInUse) // also if it cannot be probed: its queue is full, or it is another user's
 }
 
 // bind returns a socket that has its name and does not listen yet.
@@ -109,9 +108,9 @@ func bind(path string) (int, error) {
 	return fd, nil
 }
 
-// Close ends it. Connections that were accepted stay.
+// Close closes the listener. Accepted connections stay open.
 func (l *Listener) Close() error {
-	if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.made) {
+	if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.info) {
 		os.Remove(l.path)
 	}
 	return l.UnixListener.Close()

@@ -18,8 +18,8 @@ func listen(t *testing.T, path string, perm os.FileMode) *Listener {
 	return l
 }
 
-// there reports whether somebody listens on the path.
-func there(path string) bool {
+// isListening reports whether somebody listens on the path.
+func isListening(path string) bool {
 	c, err := net.Dial("unix", path)
 	if err != nil {
 		return false
@@ -34,7 +34,7 @@ func TestInUse(t *testing.T) {
 	if l, err := Listen(path, 0); !errors.Is(err, ErrInUse) {
 		t.Fatalf("a second Listen = %v, %v, want ErrInUse", l, err)
 	}
-	if !there(path) {
+	if !isListening(path) {
 		t.Fatal("the second start took the first one's socket")
 	}
 	if err := os.Remove(path); err != nil { // an operator, who then starts another
@@ -42,7 +42,7 @@ func TestInUse(t *testing.T) {
 	}
 	second := listen(t, path, 0)
 	first.Close()
-	if !there(path) {
+	if !isListening(path) {
 		t.Error("the end of the first removed the second one's socket")
 	}
 	second.UnixListener.Close() // as a process that was killed, which removes nothing

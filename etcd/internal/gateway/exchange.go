@@ -18,38 +18,38 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// statuses are those of HTTP for the codes of gRPC. All others are 500.
+// statuses maps gRPC codes to HTTP status codes. All others map to 500.
 var statuses = map[codes.Code]int{
 	codes.InvalidArgument: http.StatusBadRequest, codes.OutOfRange: http.StatusBadRequest, codes.FailedPrecondition: http.StatusBadRequest,
 	codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden, codes.NotFound: http.StatusNotFound,
 	codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unimplemented: http.StatusNotImplemented, codes.Unavailable: http.StatusServiceUnavailable,
 }
 
-// exchange is an HTTP request with its response, as a stream of gRPC. The body has one request or several, and each reply of a stream is a line.
+// exchange presents an HTTP request and its response as a gRPC stream. The body contains one or more requests, and each reply of a stream is one line.
 type exchange struct {
-	ctx     context.Context
-	w       http.ResponseWriter
-	r       *http.Request
-	most    int64 // bytes of one request
-	streams bool
-	duplex  bool // the client may send while it receives
-	replied bool
+	ctx        context.Context
+	w          http.ResponseWriter
+	r          *http.Request
+	requestMax int64 // bytes of one request
+	streaming  bool
+	duplex     bool // the client may send while it receives
+	replied    bool
 
-	reading  sync.Mutex // held by RecvMsg, which a stream calls on a goroutine of its own
-	body     io.LimitedReader
-	requests *json.Decoder // nil when the handler has returned, since the body must not be read then
-	asked    bool
+	readMu      sync.Mutex // held by RecvMsg, which a stream calls on a goroutine of its own
+	body        io.LimitedReader
+	requests    *json.Decoder // nil when the handler has returned, since the body must not be read then
+	receivedAny bool
 }
 
-func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, most int) *exchange {
-	x := &exchange{ctx: ctx, w: w, r: r, most: int64(most), body: io.LimitedReader{R: r.Body}}
+func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, limit int) *exchange {
+	x := &exchange{ctx: ctx, w: w, r: r, requestMax: int64(limit), body: io.LimitedReader{R: r.Body}}
 	x.requests = json.NewDecoder(&x.body)
 	return x
 }
 
-// beginStream reads a body of known length at once, so that the connection can be used again. Any other body is read while replies are sent.
+// beginStream reads a body of known length at once, so that the connection can be reused. Any other body is read while replies are sent.
 func (x *exchange) beginStream() error {
-	x.streams, x.duplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.most
+	x.streaming, x.duplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.requestMax
 	if x.duplex {
 		if x.r.ProtoMajor == 1 { // in HTTP/2 other requests share the connection
 			x.w.Header().Set("Connection", "close")
@@ -61,13 +61,13 @@ func (x *exchange) beginStream() error {
 	return err
 }
 
-// endStream ends a RecvMsg that still waits for the client.
+// endStream interrupts a RecvMsg that is still waiting for the client.
 func (x *exchange) endStream() {
 	if x.duplex {
 		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now()) // it fails only if the connection is closed
 	}
-	x.reading.Lock()
-	defer x.reading.Unlock()
+	x.readMu.Lock()
+	defer x.readMu.Unlock()
 	x.requests = nil
 }
 
@@ -78,14 +78,14 @@ func (*exchange) SetTrailer(metadata.MD)       {}
 
 // RecvMsg reads the next request. An empty body is one request without fields.
 func (x *exchange) RecvMsg(request any) error {
-	x.reading.Lock()
-	defer x.reading.Unlock()
+	x.readMu.Lock()
+	defer x.readMu.Unlock()
 	if x.requests == nil {
 		return io.EOF
 	}
 	var text json.RawMessage
-	first := !x.asked
-	x.asked, x.body.N = true, x.most
+	first := !x.receivedAny
+	x.receivedAny, x.body.N = true, x.requestMax
 	err := x.requests.Decode(&text)
 	switch {
 	case err == nil:
@@ -108,11 +108,11 @@ func (x *exchange) SendMsg(reply any) error {
 	if err != nil {
 		return err
 	}
-	return x.line(http.StatusOK, map[string]any{"result": text})
+	return x.sendLine(http.StatusOK, map[string]any{"result": text})
 }
 
-// line sends a line of a stream as one chunk, since some clients parse chunk by chunk.
-func (x *exchange) line(code int, body any) error {
+// sendLine sends a line of a stream as one chunk, because some clients parse chunk by chunk.
+func (x *exchange) sendLine(code int, body any) error {
 	if !x.replied {
 		x.replied = true
 		writeJSON(x.w, code, body)
@@ -126,12 +126,12 @@ func (x *exchange) line(code int, body any) error {
 func (x *exchange) fail(err error) {
 	s := status.Convert(err)
 	code := cmp.Or(statuses[s.Code()], http.StatusInternalServerError)
-	if !x.streams {
+	if !x.streaming {
 		writeJSON(x.w, code, map[string]any{"error": s.Message(), "message": s.Message(), "code": s.Code()})
 		return
 	}
 	fields := map[string]any{"message": s.Message(), "code": s.Code(), "grpc_code": s.Code(), "http_code": code, "http_status": http.StatusText(code)}
-	_ = x.line(code, map[string]any{"error": fields}) // it fails only if the client has gone
+	_ = x.sendLine(code, map[string]any{"error": fields}) // fails only if the client has disconnected
 }
 
 // decode ignores unknown fields, as etcd does. Patroni sends some.

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// Options are what a Gateway needs beside the services.
+// Options holds what a Gateway needs in addition to the services.
 type Options struct {
 	Call       grpc.UnaryServerInterceptor
 	Stream     grpc.StreamServerInterceptor
@@ -106,7 +106,7 @@ func (g *Gateway) route(service, method string, serve func(*exchange) error) {
 	}
 }
 
-// ServeHTTP refuses requests of web pages. Otherwise any page could write to a node on its reader's machine.
+// ServeHTTP rejects requests from web pages. Otherwise any page could write to a node on the visitor's machine.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Origin") != "" {
 		http.Error(w, "requests of web pages are not served", http.StatusForbidden)
@@ -118,5 +118,5 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(body) // it fails only if the client has gone
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected
 }

@@ -19,16 +19,16 @@ import (
 //	DEL k, SET k 2          one PUT that creates k, with the deleted version as prev_kv
 //	SET new 1, DEL new      nothing
 
-// keysKeptMax is how many keys of a revision a reader keeps memory for.
-const keysKeptMax = 64
+// reusedKeysMax is the most keys per revision for which a reader reuses its memory.
+const reusedKeysMax = 64
 
 // keyChange is the net effect of a revision on a watched key.
 type keyChange struct {
 	key     []byte
 	watches []*watch
-	before  mvcc.Revision // of the version that the revision superseded; zero if there was none
-	after   mvcc.Item     // the version that it left; its Type is not String if it left no string
-	order   int           // of the key's last change in the revision
+	before  mvcc.Revision // revision of the superseded version; zero if there was none
+	after   mvcc.Item     // the resulting version; its Type is not String if the key is no longer a string
+	order   int           // position of the key's last change in the revision
 }
 
 // revisionChanges collects the changes of one revision.
@@ -38,8 +38,8 @@ type revisionChanges struct {
 	changes int
 }
 
-// add notes a put or a deletion, if the key is watched.
-func (c *revisionChanges) add(l *mvcc.Logged, watches *index) {
+// add records a put or a deletion, if the key is watched.
+func (c *revisionChanges) add(l *mvcc.FeedChange, watches *index) {
 	at, known := c.byKey[string(l.Key)]
 	if !known {
 		found := watches.find(nil, l.Key, l.Rev.Main)
@@ -63,7 +63,7 @@ func (c *revisionChanges) add(l *mvcc.Logged, watches *index) {
 }
 
 func (c *revisionChanges) reset() {
-	if len(c.list) > keysKeptMax {
+	if len(c.list) > reusedKeysMax {
 		*c = revisionChanges{}
 		return
 	}
@@ -72,7 +72,7 @@ func (c *revisionChanges) reset() {
 	c.list, c.changes = c.list[:0], 0
 }
 
-// finish gives the events of the collected revision to the watches.
+// finish delivers the events of the collected revision to the watches.
 func (r *reader) finish(store *mvcc.Store, rev uint64) error {
 	defer r.revision.reset()
 	slices.SortFunc(r.revision.list, func(a, b keyChange) int { return a.order - b.order })
@@ -84,14 +84,13 @@ func (r *reader) finish(store *mvcc.Store, rev uint64) error {
 	return nil
 }
 
-// emit gives a PUT if the key is a string after the revision, and a DELETE if it only was one
-// before. A watch without PUTs also gets the DELETE of a key that the revision created again.
+// emit produces a PUT if the key is a string after the revision, and a DELETE if it was a string only before. A watch that filters out PUTs also gets a DELETE for a key that the revision recreated.
 func (r *reader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err error) {
 	isString := k.after.Type == mvcc.String
-	ended := !isString || k.after.Create.Main == rev
-	wantsPrev := slices.ContainsFunc(k.watches, func(w *watch) bool { return w.prev })
+	replaced := !isString || k.after.Create.Main == rev
+	wantsPrev := slices.ContainsFunc(k.watches, func(w *watch) bool { return w.prevKV })
 	var old mvcc.Item
-	if k.before != (mvcc.Revision{}) && (wantsPrev || ended) {
+	if k.before != (mvcc.Revision{}) && (wantsPrev || replaced) {
 		if old, err = store.VersionAt(k.before); err != nil {
 			return err
 		}
@@ -104,12 +103,12 @@ func (r *reader) emit(store *mvcc.Store, k *keyChange, rev uint64) (err error) {
 		prev, err = load(store, old)
 	}
 	if err == nil {
-		r.distribute(k, rev, put, prev, ended && old.Type == mvcc.String)
+		r.distribute(k, rev, put, prev, replaced && old.Type == mvcc.String)
 	}
 	return err
 }
 
-// distribute gives each watch of a key the one event that it gets. put and prev may be nil.
+// distribute gives each watch of a key its one event. put and prev may be nil.
 func (r *reader) distribute(k *keyChange, rev uint64, put, prev *mvccpb.KeyValue, deleted bool) {
 	var puts, deletions [2]*mvccpb.Event // without and with prev
 	if put != nil {
@@ -121,13 +120,13 @@ func (r *reader) distribute(k *keyChange, rev uint64, put, prev *mvccpb.KeyValue
 	r.sent += len(k.watches)
 	for _, w := range k.watches {
 		form := 0
-		if w.prev && rev > w.floor {
+		if w.prevKV && rev > w.floor {
 			form = 1
 		}
 		if put != nil && !w.noPut {
-			r.give(w, puts[form])
+			r.addEvent(w, puts[form])
 		} else if deleted && !w.noDelete {
-			r.give(w, deletions[form])
+			r.addEvent(w, deletions[form])
 		}
 	}
 }
@@ -142,18 +141,16 @@ func (r *reader) eventPair(kind mvccpb.Event_EventType, kv, prev *mvccpb.KeyValu
 	return [2]*mvccpb.Event{plain, full}
 }
 
-// readCompacted gives the events of the compacted revision itself. etcd lets a watch begin there,
-// and it is often the current revision: after a restore, or when nothing was written for long.
+// readCompacted produces the events of the compacted revision itself. etcd lets a watch begin there, and it is often the current revision: after a restore, or when nothing has been written for a long time.
 //
-// The versions before it are gone. So the events have no prev_kv, and a key that was deleted or
-// became another type gets a DELETE even if it was no string before.
+// The earlier versions are gone. So the events have no prev_kv, and a key that was deleted or changed its type gets a DELETE even if it was not a string before.
 func (r *reader) readCompacted(store *mvcc.Store, watches *index, rev uint64) error {
 	keys, rebound, err := store.KeysChangedAt(rev, r.o.Database)
 	if err != nil {
 		return err
 	}
 	if rebound {
-		r.part.resumes = rev + 1
+		r.result.resumeAt = rev + 1
 		return nil
 	}
 	seen := map[string]bool{}
@@ -173,7 +170,7 @@ func (r *reader) readCompacted(store *mvcc.Store, watches *index, rev uint64) er
 		}
 		r.distribute(&k, rev, put, nil, !live || it.Type != mvcc.String && it.Create.Main == rev)
 	}
-	r.part.to = rev
+	r.result.to = rev
 	return nil
 }
 

@@ -6,8 +6,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// index finds the watches on a key. It files each watch under the longest prefix that all of its keys have. So a key costs one look-up for each
-// length of those prefixes, however many watches there are:
+// index finds the watches on a key. It stores each watch under the longest common prefix of its range. So a key costs one lookup per distinct prefix length, regardless of the number of watches:
 //
 //	/pods/ up to /pods0    under "/pods/"
 //	/a up to /c            under "/"

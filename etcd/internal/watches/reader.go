@@ -16,22 +16,22 @@ import (
 
 // This file reads revisions from the store.
 
-// A read ends with the revision in which it reaches one of these.
+// A read stops at the end of the revision in which it reaches one of these limits.
 const (
-	partChanges = 1000
-	partBytes   = 1 << 20 // of records, or of events
-	partSent    = 100_000 // events, counted for each watch that gets them
+	readChangesMax = 1000
+	readBytesMax   = 1 << 20 // of records, or of events
+	readEventsMax  = 100_000 // events, counted for each watch that gets them
 )
 
-// eventBytes is the size of an event beside its keys and values, at most.
+// eventBytes is an upper bound for the size of an event without its keys and values.
 const eventBytes = 128
 
 var (
 	errStop    = errors.New("watches: the part is complete")
-	errNoState = status.Error(codes.Unavailable, "redoubt: this node is loading its data") // clients connect again, and go on where they were
+	errNoState = status.Error(codes.Unavailable, "redoubt: this node is loading its data") // clients reconnect and resume
 )
 
-// KeyValue returns a string as etcd shows it, with a copy of its key and without its value.
+// KeyValue converts a string key to etcd's form. It copies the key and omits the value.
 func KeyValue(it *mvcc.Item) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key: bytes.Clone(it.Key), CreateRevision: int64(it.Create.Main), ModRevision: int64(it.Mod.Main), Version: int64(it.Version), Lease: int64(it.Lease),
@@ -46,36 +46,36 @@ type delivery struct {
 	to     uint64
 }
 
-// part is the result of one read.
-type part struct {
+// readResult is the result of one read.
+type readResult struct {
 	deliveries []delivery
-	to         uint64 // the last revision that was read whole
-	resumes    uint64 // not 0: the events that follow cannot be told, and a watch can begin at this revision again
+	to         uint64 // the last revision that was read completely
+	resumeAt   uint64 // if not 0, the next events are unavailable, and a new watch can start at this revision
 	err        error
 }
 
-// reader is for one goroutine at a time.
+// reader is not safe for concurrent use.
 type reader struct {
 	o        *Options
 	changes  mvcc.ChangeReader
-	revision revisionChanges // those of the revision after part.to
+	revision revisionChanges // the changes of the revision after result.to
 
-	part        part
-	places      map[*watch]int // in part.deliveries
-	bytes, sent int
+	result        readResult
+	deliveryIndex map[*watch]int // into result.deliveries
+	bytes, sent   int
 }
 
-// read returns the events of some revisions behind after.
-func (r *reader) read(after uint64, watches *index) part {
-	r.part, r.places, r.bytes, r.sent = part{to: after, err: errNoState}, map[*watch]int{}, 0, 0
-	_ = r.o.Machine.Beside(func(space *keyspace.Space) error { // it fails only without a state
-		r.part.err = r.readStore(space.Store, watches)
+// read returns the events of some revisions that follow after.
+func (r *reader) read(after uint64, watches *index) readResult {
+	r.result, r.deliveryIndex, r.bytes, r.sent = readResult{to: after, err: errNoState}, map[*watch]int{}, 0, 0
+	_ = r.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
+		r.result.err = r.readStore(space.Store, watches)
 		return nil
 	})
-	p := r.part
-	r.part, r.places, r.changes.Store = part{}, nil, nil
+	p := r.result
+	r.result, r.deliveryIndex, r.changes.Store = readResult{}, nil, nil
 	if err := r.o.Durable(); err != nil {
-		return part{to: after, err: err}
+		return readResult{to: after, err: err}
 	}
 	for i := range p.deliveries {
 		d := &p.deliveries[i]
@@ -86,15 +86,15 @@ func (r *reader) read(after uint64, watches *index) part {
 }
 
 func (r *reader) readStore(store *mvcc.Store, watches *index) (err error) {
-	if next := r.part.to + 1; next == store.Compacted() {
+	if next := r.result.to + 1; next == store.Compacted() {
 		err = r.readCompacted(store, watches, next)
 	} else {
 		err = r.readChanges(store, watches)
 	}
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
-		if next, compacted := r.part.to+1, store.Compacted(); compacted != next { // otherwise the next read goes on there
-			r.part.resumes = max(compacted, next+1)
+		if next, compacted := r.result.to+1, store.Compacted(); compacted != next { // otherwise the next read continues there
+			r.result.resumeAt = max(compacted, next+1)
 		}
 	case !errors.Is(err, errStop) && !errors.Is(err, mvcc.ErrFuture):
 		return err
@@ -104,20 +104,20 @@ func (r *reader) readStore(store *mvcc.Store, watches *index) (err error) {
 
 func (r *reader) readChanges(store *mvcc.Store, watches *index) error {
 	defer r.revision.reset()
-	r.changes.Store, r.changes.Keys = store, true
+	r.changes.Store, r.changes.KeysOnly = store, true
 	db := r.o.Database
-	to, err := r.changes.Read(mvcc.Revision{Main: r.part.to, Sub: math.MaxUint32}, partChanges, partBytes, func(l *mvcc.Logged) error {
-		if before := l.Rev.Main - 1; before > r.part.to {
-			if err := r.finish(store, r.part.to+1); err != nil {
+	to, err := r.changes.Read(mvcc.Revision{Main: r.result.to, Sub: math.MaxUint32}, readChangesMax, readBytesMax, func(l *mvcc.FeedChange) error {
+		if before := l.Rev.Main - 1; before > r.result.to {
+			if err := r.finish(store, r.result.to+1); err != nil {
 				return err
 			}
-			if r.part.to = before; r.bytes >= partBytes || r.sent >= partSent {
+			if r.result.to = before; r.bytes >= readBytesMax || r.sent >= readEventsMax {
 				return errStop
 			}
 		}
 		switch {
 		case l.Kind == mvcc.ChangeBind && (l.Database == db || !l.Dropped && l.FromDatabase == db):
-			r.part.resumes = l.Rev.Main + 1 // FLUSHDB and SWAPDB name no keys
+			r.result.resumeAt = l.Rev.Main + 1 // FLUSHDB and SWAPDB name no keys
 			return errStop
 		case l.Database == db && (l.Kind == mvcc.ChangePut || l.Kind == mvcc.ChangeDelete):
 			r.revision.add(l, watches)
@@ -125,21 +125,21 @@ func (r *reader) readChanges(store *mvcc.Store, watches *index) error {
 		return nil
 	})
 	if err == nil {
-		err = r.finish(store, r.part.to+1)
+		err = r.finish(store, r.result.to+1)
 	}
 	if err == nil {
-		r.part.to = to
+		r.result.to = to
 	}
 	return err
 }
 
-func (r *reader) give(w *watch, e *mvccpb.Event) {
-	at, ok := r.places[w]
+func (r *reader) addEvent(w *watch, e *mvccpb.Event) {
+	at, ok := r.deliveryIndex[w]
 	if !ok {
-		at = len(r.part.deliveries)
-		r.places[w], r.part.deliveries = at, append(r.part.deliveries, delivery{watch: w})
+		at = len(r.result.deliveries)
+		r.deliveryIndex[w], r.result.deliveries = at, append(r.result.deliveries, delivery{watch: w})
 	}
-	d := &r.part.deliveries[at]
+	d := &r.result.deliveries[at]
 	d.events, d.bytes = append(d.events, e), d.bytes+sizeOf(e)
 }
 

@@ -7,119 +7,119 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// This file has what a stream sends of its own accord: events, and notifications of progress.
+// This file has what a stream sends without a request: events and progress notifications.
 
-// nearRevisions is how far a stream may be behind to have the Feed wait for its read. Otherwise it might never catch up with a busy Feed.
-const nearRevisions = partChanges
+// nearRevisions is the largest lag at which a stream blocks the Feed while it reads. Without that, it might never catch up with a busy Feed.
+const nearRevisions = readChangesMax
 
-// offer queues a delivery of the Feed. It returns false if too much is queued.
+// offer queues a delivery from the Feed. It returns false if the queue is full.
 func (s *stream) offer(d delivery) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.queued >= queueBytesMax {
+	if s.queuedBytes >= queueBytesMax {
 		return false
 	}
-	s.queue, s.queued = append(s.queue, d), s.queued+d.bytes
+	s.queue, s.queuedBytes = append(s.queue, d), s.queuedBytes+d.bytes
 	signal(s.wake)
 	return true
 }
 
-func (s *stream) takeBack(w *watch) {
+func (s *stream) returnWatch(w *watch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.returned = append(s.returned, w)
 	signal(s.wake)
 }
 
-// take returns what the Feed has queued. The caller must send it before it reads for the watches that are behind.
-func (s *stream) take() []delivery {
+// drainQueue returns what the Feed has queued. The caller must send it before it reads for the unsynced watches.
+func (s *stream) drainQueue() []delivery {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range s.returned {
-		if !w.ended {
-			s.behind.add(w)
+		if !w.canceled {
+			s.unsynced.add(w)
 		}
 	}
 	queue := s.queue
-	s.queue, s.queued, s.returned = nil, 0, nil
+	s.queue, s.queuedBytes, s.returned = nil, 0, nil
 	return queue
 }
 
-// work sends what is due. It wakes the stream again if more is to be done, so that requests get their turn.
-func (s *stream) work() error {
-	if err := s.send(s.take()); err != nil {
+// sendPending sends what is due. If more work remains, it wakes the stream again instead of looping, so that requests are handled in between.
+func (s *stream) sendPending() error {
+	if err := s.send(s.drainQueue()); err != nil {
 		return err
 	}
-	if s.behind.len > 0 {
+	if s.unsynced.len > 0 {
 		signal(s.wake)
 		return s.catchUp()
 	}
-	if s.asked != 0 {
+	if s.progressTarget != 0 {
 		return s.answerProgress()
 	}
 	return nil
 }
 
-// catchUp reads once for the watches that are behind, and has those join the Feed that can.
+// catchUp does one read for the unsynced watches, and syncs those that have caught up.
 func (s *stream) catchUp() error {
-	p, lost := s.readBehind()
+	p, lost := s.readUnsynced()
 	if err := s.send(p.deliveries); err != nil {
 		return err
 	}
 	for _, w := range lost {
-		if w.ended {
+		if w.canceled {
 			continue
 		}
-		if err := s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(p.resumes - 1), CompactRevision: int64(p.resumes)}); err != nil {
+		if err := s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(p.resumeAt - 1), CompactRevision: int64(p.resumeAt)}); err != nil {
 			return err
 		}
 	}
 	return p.err
 }
 
-// readBehind also returns the watches that cannot go on.
-func (s *stream) readBehind() (p part, lost []*watch) {
+// readUnsynced does one read for the unsynced watches. It also returns the watches that cannot continue.
+func (s *stream) readUnsynced() (p readResult, lost []*watch) {
 	f := s.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	after, behind := s.join()
-	if !behind {
+	after, lagging := s.syncCaughtUp()
+	if !lagging {
 		return p, nil
 	}
 	func() {
-		if after+nearRevisions < f.at.Load() {
+		if after+nearRevisions < f.revision.Load() {
 			f.mu.Unlock()
 			defer f.mu.Lock()
 		}
-		p = s.reader.read(after, &s.behind)
+		p = s.reader.read(after, &s.unsynced)
 	}()
-	for _, w := range s.behind.all() {
-		if w.next = max(w.next, p.to+1); w.next < p.resumes {
-			s.behind.remove(w)
+	for _, w := range s.unsynced.all() {
+		if w.next = max(w.next, p.to+1); w.next < p.resumeAt {
+			s.unsynced.remove(w)
 			lost = append(lost, w)
 		}
 	}
-	s.join()
+	s.syncCaughtUp()
 	return p, lost
 }
 
-// join hands the Feed all watches that are not behind any more. It returns the revision behind which the others go on. The caller holds Feed.mu.
-func (s *stream) join() (after uint64, behind bool) {
+// syncCaughtUp hands all watches that have caught up to the Feed. It returns the revision after which the others continue. The caller holds Feed.mu.
+func (s *stream) syncCaughtUp() (after uint64, lagging bool) {
 	after = math.MaxUint64
-	for _, w := range s.behind.all() {
-		if s.f.join(w) {
-			s.behind.remove(w)
+	for _, w := range s.unsynced.all() {
+		if s.f.trySync(w) {
+			s.unsynced.remove(w)
 		} else {
 			after = min(after, w.next-1)
 		}
 	}
-	if behind = s.behind.len > 0; behind {
+	if lagging = s.unsynced.len > 0; lagging {
 		s.f.lagging.Store(s, lag{after, time.Now()})
 	} else {
 		s.f.lagging.Delete(s)
 		s.reader = reader{o: s.reader.o} // frees its buffers
 	}
-	return after, behind
+	return after, lagging
 }
 
 func (s *stream) send(list []delivery) error {
@@ -133,13 +133,13 @@ func (s *stream) send(list []delivery) error {
 
 func (s *stream) deliver(d delivery) error {
 	w, header := d.watch, s.f.o.Header(d.to)
-	if w.ended {
+	if w.canceled {
 		return nil
 	}
 	if err := w.allowed(); err != nil {
 		return s.cancel(w, &pb.WatchResponse{Header: header, CancelReason: err.Error()})
 	}
-	w.busy = true
+	w.hadEvent = true
 	for rest := d.events; len(rest) > 0; {
 		n := len(rest)
 		if w.fragments {
@@ -156,15 +156,14 @@ func (s *stream) deliver(d delivery) error {
 	return nil
 }
 
-// flush sends all that is queued, and ends forbidden watches. It returns a revision, and the watches that now have exactly the events
-// up to it. A client that receives such a revision resumes after it when it reconnects.
+// flush sends everything that is queued, and cancels watches that are no longer permitted. It returns a revision, and the watches that have now received exactly the events up to it. A client that receives such a revision resumes after it when it reconnects.
 func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	s.f.mu.Lock()
 	s.f.step()
-	rev = s.f.at.Load()
-	queue := s.take()
+	rev = s.f.revision.Load()
+	queue := s.drainQueue()
 	for _, w := range s.watches {
-		if s.f.joined.has(w) && w.next <= rev+1 {
+		if s.f.synced.has(w) && w.next <= rev+1 {
 			current = append(current, w)
 		}
 	}
@@ -178,7 +177,7 @@ func (s *stream) flush() (rev uint64, current []*watch, err error) {
 	return rev, current, s.cancelForbidden(rev, current)
 }
 
-// answerProgress tells one revision for all watches. If one of them begins in the future there is none, and the request is dropped, as in etcd.
+// answerProgress sends one revision that is valid for all watches. If a watch starts in the future there is no such revision, and the request is dropped, as in etcd.
 func (s *stream) answerProgress() error {
 	all := len(s.watches)
 	rev, current, err := s.flush()
@@ -187,20 +186,20 @@ func (s *stream) answerProgress() error {
 		return err
 	case newest == 0:
 		return errNoState
-	case rev < s.asked || s.behind.len > 0 || len(current) < all && rev < newest:
+	case rev < s.progressTarget || s.unsynced.len > 0 || len(current) < all && rev < newest:
 		signal(s.wake)
 		return nil
 	}
-	if s.asked = 0; len(current) < all {
+	if s.progressTarget = 0; len(current) < all {
 		return nil
 	}
 	return s.client.Send(&pb.WatchResponse{Header: s.f.o.Header(rev), WatchId: noWatch})
 }
 
-// cancelForbidden ends the watches whose keys the user may no longer read.
+// cancelForbidden cancels the watches whose keys the user may no longer read.
 func (s *stream) cancelForbidden(rev uint64, list []*watch) error {
 	for _, w := range list {
-		if refusal := w.allowed(); refusal != nil && !w.ended {
+		if refusal := w.allowed(); refusal != nil && !w.canceled {
 			if err := s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(rev), CancelReason: refusal.Error()}); err != nil {
 				return err
 			}
@@ -209,14 +208,14 @@ func (s *stream) cancelForbidden(rev uint64, list []*watch) error {
 	return nil
 }
 
-// notify tells the revision to the watches that have asked for that, and had no event since the last time.
-func (s *stream) notify() error {
+// notifyProgress sends the revision to the watches that requested progress notifications and have had no event since the last call.
+func (s *stream) notifyProgress() error {
 	rev, current, err := s.flush()
 	for _, w := range current {
-		if err == nil && w.notify && !w.busy && !w.ended {
+		if err == nil && w.progressNotify && !w.hadEvent && !w.canceled {
 			err = s.client.Send(&pb.WatchResponse{Header: s.f.o.Header(rev), WatchId: w.id})
 		}
-		w.busy = false
+		w.hadEvent = false
 	}
 	return err
 }

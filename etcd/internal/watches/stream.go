@@ -13,60 +13,60 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// This file has the requests of a stream: watches begin and end.
+// This file handles the requests of a stream, which create and cancel watches.
 
-// noWatch is the id in a reply that concerns no watch, or all.
+// noWatch is the ID in a reply that concerns no watch, or all of them.
 const noWatch = -1
 
-// Why a watch is not created. The first two are etcd's texts.
+// Reasons for rejecting a watch. The first two are etcd's texts.
 const (
 	emptyRange  = "mvcc: watcher range is empty"
 	duplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
 	tooMany     = "redoubt: this node has too many watches"
 )
 
-// Admit returns the keys that a request names, and a function that returns an error while the user may not read them.
-type Admit func(key, end []byte) (span keyspace.KeySpan, allowed func() error)
+// Authorizer returns the keys that a request names, and a function that returns an error whenever the user may not read them.
+type Authorizer func(key, end []byte) (span keyspace.KeySpan, allowed func() error)
 
 type watch struct {
 	id      int64
 	stream  *stream
 	span    keyspace.KeySpan
 	allowed func() error
-	floor   uint64 // at its creation. The versions before that revision count as compacted, also for prev_kv
+	floor   uint64 // at its creation. Versions before that revision count as compacted, also for prev_kv
 
-	prev, noPut, noDelete, fragments, notify bool
+	prevKV, noPut, noDelete, fragments, progressNotify bool
 
-	// next is the first revision whose events are still to come. While the watch has joined, the Feed owns the field, and it is only a lower limit.
+	// next is the first revision whose events have not been delivered. While the watch is synced, the Feed owns the field, and it is only a lower bound.
 	next uint64
 
 	// Only the stream uses these.
-	ended bool
-	busy  bool // it got an event since the last notification of progress was due
+	canceled bool
+	hadEvent bool // since the last progress notification was due
 }
 
-// stream has the watches of one call. One goroutine sends for all of them, so a notification of progress cannot overtake an event.
+// stream holds the watches of one call. One goroutine sends for all of them, so a progress notification cannot overtake an event.
 type stream struct {
-	f      *Feed
-	client pb.Watch_WatchServer
-	admit  Admit
-	wake   chan struct{}
+	f         *Feed
+	client    pb.Watch_WatchServer
+	authorize Authorizer
+	wake      chan struct{}
 
-	watches map[int64]*watch
-	nextID  int64
-	behind  index
-	reader  reader
-	asked   uint64 // the client waits to be told that all watches have reached this revision; 0 if it does not
+	watches        map[int64]*watch
+	nextID         int64
+	unsynced       index
+	reader         reader
+	progressTarget uint64 // the client waits for all watches to reach this revision; 0 if it is not waiting
 
-	mu       sync.Mutex // guards what the Feed hands over
-	queue    []delivery
-	queued   int      // bytes
-	returned []*watch // they have left the Feed, behind their deliveries in queue
+	mu          sync.Mutex // guards the fields below, which the Feed writes
+	queue       []delivery
+	queuedBytes int
+	returned    []*watch // watches that became unsynced after their deliveries in queue
 }
 
-// Serve runs a stream until its context ends.
-func (f *Feed) Serve(client pb.Watch_WatchServer, admit Admit) (err error) {
-	s := &stream{f: f, client: client, admit: admit, wake: make(chan struct{}, 1), watches: map[int64]*watch{}, reader: reader{o: &f.o}}
+// Serve runs a stream until its context is canceled.
+func (f *Feed) Serve(client pb.Watch_WatchServer, authorize Authorizer) (err error) {
+	s := &stream{f: f, client: client, authorize: authorize, wake: make(chan struct{}, 1), watches: map[int64]*watch{}, reader: reader{o: &f.o}}
 	defer s.close()
 	ctx, fail := context.WithCancelCause(client.Context())
 	defer fail(nil)
@@ -79,9 +79,9 @@ func (f *Feed) Serve(client pb.Watch_WatchServer, admit Admit) (err error) {
 		case q := <-requests:
 			err = s.handle(q)
 		case <-s.wake:
-			err = s.work()
+			err = s.sendPending()
 		case <-tick.C:
-			err = s.notify()
+			err = s.notifyProgress()
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
@@ -89,7 +89,7 @@ func (f *Feed) Serve(client pb.Watch_WatchServer, admit Admit) (err error) {
 	return err
 }
 
-// receive passes requests on. If the client says that it has no more, its watches stay.
+// receive forwards requests. If the client closes its sending side, its watches stay active.
 func receive(ctx context.Context, client pb.Watch_WatchServer, requests chan<- *pb.WatchRequest, fail func(error)) {
 	for {
 		q, err := client.Recv()
@@ -127,15 +127,15 @@ func (s *stream) handle(q *pb.WatchRequest) error {
 			return s.cancel(w, &pb.WatchResponse{Header: s.f.o.Header(newest)})
 		}
 	case *pb.WatchRequest_ProgressRequest:
-		if s.asked == 0 || s.asked <= s.f.at.Load() { // a client that asks again and again must not keep the goal out of reach
-			s.asked = newest
+		if s.progressTarget == 0 || s.progressTarget <= s.f.revision.Load() { // repeated requests must not keep moving the target out of reach
+			s.progressTarget = newest
 		}
-		return s.work()
+		return s.sendPending()
 	}
 	return nil
 }
 
-// revisions returns the newest revision, and the one to which etcd's clients have compacted.
+// revisions returns the newest revision, and the one up to which etcd clients have compacted.
 func (s *stream) revisions() (newest, floor uint64, err error) {
 	m := s.f.o.Machine
 	open := m.AwaitRLock()
@@ -151,12 +151,12 @@ func (s *stream) revisions() (newest, floor uint64, err error) {
 
 func (s *stream) create(q *pb.WatchCreateRequest, newest, floor uint64) error {
 	w := &watch{
-		id: q.WatchId, stream: s, floor: floor, next: uint64(q.StartRevision), prev: q.PrevKv, fragments: q.Fragment, notify: q.ProgressNotify,
+		id: q.WatchId, stream: s, floor: floor, next: uint64(q.StartRevision), prevKV: q.PrevKv, fragments: q.Fragment, progressNotify: q.ProgressNotify,
 		noPut: slices.Contains(q.Filters, pb.WatchCreateRequest_NOPUT), noDelete: slices.Contains(q.Filters, pb.WatchCreateRequest_NODELETE),
 	}
-	w.span, w.allowed = s.admit(q.Key, q.RangeEnd)
+	w.span, w.allowed = s.authorize(q.Key, q.RangeEnd)
 	header := s.f.o.Header(newest)
-	if reason := s.refusal(q, w); reason != "" {
+	if reason := s.rejectReason(q, w); reason != "" {
 		return s.client.Send(&pb.WatchResponse{Header: header, WatchId: noWatch, Created: true, Canceled: true, CancelReason: reason})
 	}
 	if w.id == 0 {
@@ -177,11 +177,11 @@ func (s *stream) create(q *pb.WatchCreateRequest, newest, floor uint64) error {
 	if q.StartRevision > 0 && w.next < floor {
 		return s.cancel(w, &pb.WatchResponse{Header: header, CompactRevision: int64(floor)})
 	}
-	s.behind.add(w)
-	return s.work()
+	s.unsynced.add(w)
+	return s.sendPending()
 }
 
-func (s *stream) refusal(q *pb.WatchCreateRequest, w *watch) string {
+func (s *stream) rejectReason(q *pb.WatchCreateRequest, w *watch) string {
 	switch err := w.allowed(); {
 	case err != nil:
 		return err.Error()
@@ -197,7 +197,7 @@ func (s *stream) refusal(q *pb.WatchCreateRequest, w *watch) string {
 	return ""
 }
 
-// cancel ends a watch, and sends a reply that says why.
+// cancel removes a watch, and sends a reply with the reason.
 func (s *stream) cancel(w *watch, reply *pb.WatchResponse) error {
 	s.remove(w)
 	reply.WatchId, reply.Canceled = w.id, true
@@ -206,10 +206,10 @@ func (s *stream) cancel(w *watch, reply *pb.WatchResponse) error {
 
 func (s *stream) remove(w *watch) {
 	s.f.mu.Lock()
-	s.f.joined.remove(w)
+	s.f.synced.remove(w)
 	s.f.mu.Unlock()
-	s.behind.remove(w)
+	s.unsynced.remove(w)
 	delete(s.watches, w.id)
-	w.ended = true
+	w.canceled = true
 	s.f.count.Add(-1)
 }

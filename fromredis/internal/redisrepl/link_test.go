@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
-// TestBlankLines: a server that is at work sends lines without a word. They are not its answer.
+// TestBlankLines: a busy server sends empty lines, which are not its reply.
 func TestBlankLines(t *testing.T) {
 	here, there := net.Pipe()
 	defer here.Close()
@@ -21,19 +21,19 @@ func TestBlankLines(t *testing.T) {
 			_, _ = io.WriteString(there, "\n  \r\n+CONTINUE "+strings.Repeat("b", markBytes)+"\r\n")
 		}
 	}()
-	l := &Link{conn: here, silence: time.Minute}
-	l.Stream = NewStream(patient{l}, 0, 0)
-	at, whole, err := l.Sync(Place{strings.Repeat("a", markBytes), 7}, 0)
-	if want := (Place{strings.Repeat("b", markBytes), 7}); at != want || whole || err != nil {
+	l := &Link{conn: here, timeout: time.Minute}
+	l.Stream = NewStream(deadlineReader{l}, 0, 0)
+	at, whole, err := l.Sync(Position{strings.Repeat("a", markBytes), 7}, 0)
+	if want := (Position{strings.Repeat("b", markBytes), 7}); at != want || whole || err != nil {
 		t.Errorf("the stream goes on at %v, %v, %v; want %v", at, whole, err, want)
 	}
 }
 
-// TestUnreadableCopy: another copy helps after a lost connection, and not with a value of an unknown kind.
+// TestUnreadableCopy: another full sync helps after a lost connection, but not after a value of an unknown type.
 func TestUnreadableCopy(t *testing.T) {
 	for text, want := range map[string]bool{"REDIS0011\x00\x01k\x05ab": false, "REDIS0011\x63\x01k\x00": true, "VALKEY099": true} {
 		l := &Link{Stream: NewStream(strings.NewReader("$100\r\n"+text), 0, 0)}
-		if _, err := l.Copy(Place{}, nil, nil); err == nil || errors.Is(err, ErrUnreadable) != want {
+		if _, err := l.ReadFullSync(Position{}, nil, nil); err == nil || errors.Is(err, ErrUnreadable) != want {
 			t.Errorf("%q: %v; want unreadable: %t", text, err, want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestCopyEndsWhereItShould(t *testing.T) {
 		"$10\r\n" + file: nil, "$11\r\n" + file: errStream, "$EOF:" + mark + "\r\n" + file + mark: nil, "$EOF:" + mark + "\r\n" + file + other: errStream,
 	} {
 		l := &Link{Stream: NewStream(strings.NewReader(text), 0, 0)}
-		if _, err := l.Copy(Place{}, nil, nil); !errors.Is(err, want) {
+		if _, err := l.ReadFullSync(Position{}, nil, nil); !errors.Is(err, want) {
 			t.Errorf("%q: %v, want %v", text, err, want)
 		}
 	}
@@ -61,7 +61,7 @@ func TestIntroduction(t *testing.T) {
 		said <- b
 	}()
 	l := &Link{conn: here, Stream: NewStream(strings.NewReader("-NOAUTH\r\n+OK\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option\r\n"), 0, 0)}
-	err := l.introduce(Source{User: "u", Password: "p", Port: 7})
+	err := l.handshake(Source{User: "u", Password: "p", Port: 7})
 	l.Close()
 	want := redistest.Commands("PING", "AUTH u p", "REPLCONF listening-port 7", "REPLCONF capa eof capa psync2", "REPLCONF version 9.0.0")
 	if got := string(<-said); err != nil || got != want {

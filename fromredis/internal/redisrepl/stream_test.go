@@ -15,7 +15,7 @@ import (
 
 func (s Step) String() string {
 	text := fmt.Sprintf("%d", s.DB)
-	if s.Asks {
+	if s.WantsAck {
 		text += "?"
 	}
 	for _, c := range s.Commands {
@@ -84,7 +84,7 @@ func FuzzStream(f *testing.F) {
 
 func TestTransactionWithoutEnd(t *testing.T) {
 	s := NewStream(strings.NewReader(strings.Repeat(redistest.Commands("SET a 1"), 100)+strings.Repeat(redistest.Commands("MULTI", "SET a 1"), 100)), 0, 0)
-	s.most = 1000
+	s.commandBytesMax = 1000
 	for range 100 {
 		if _, err := s.Next(); err != nil {
 			t.Fatal(err)

@@ -6,8 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// Shape of a latency histogram: 16 buckets per power of two, so a percentile is right to 6 percent, up to a
-// little over a second, where Redis' histograms end too.
+// A histogram has 16 buckets per power of two, so a percentile is accurate to 6 percent. It ends a little above one second, as Redis' histograms do.
 const (
 	subBits   = 4
 	sub       = 1 << subBits
@@ -15,7 +14,7 @@ const (
 	buckets   = (valueBits - subBits + 1) * sub
 )
 
-// Histogram counts how long the runs of one command took. The zero value is ready and small: buckets are made with the first run. Any goroutine may use it.
+// Histogram records the durations of one command's runs. The zero value is ready for use and small, because the first run allocates the buckets. It is safe for concurrent use.
 type Histogram struct {
 	buckets atomic.Pointer[counts]
 }
@@ -25,7 +24,7 @@ type counts struct {
 	nanos atomic.Int64 // of all runs together
 }
 
-// Record notes n runs of so many nanoseconds each.
+// Record adds n runs of the given duration each.
 func (h *Histogram) Record(nanos, n int64) {
 	b := h.buckets.Load()
 	if b == nil {
@@ -39,7 +38,7 @@ func (h *Histogram) Record(nanos, n int64) {
 // Reset forgets all runs.
 func (h *Histogram) Reset() { h.buckets.Store(nil) }
 
-// bucketOf is monotonic: 0..15 have their own, then 16 equal parts of each power of two.
+// bucketOf is monotonic: 0 to 15 have one bucket each, and after that each power of two has 16 equal buckets.
 func bucketOf(nanos int64) int {
 	n := uint64(max(0, min(nanos, 1<<valueBits-1)))
 	if n < sub {
@@ -65,7 +64,7 @@ type Distribution struct {
 	runs  []uint64
 }
 
-// Read returns the distribution. It is false if nothing was counted.
+// Read returns the distribution. ok is false if nothing was recorded.
 func (h *Histogram) Read() (d Distribution, ok bool) {
 	b := h.buckets.Load()
 	if b == nil {
@@ -106,7 +105,7 @@ func (d *Distribution) Cumulative(fn func(micros int64, runs uint64)) {
 	}
 }
 
-// Bounds returns the runs up to each power of two of nanoseconds, by seconds. The bounds are the same for all histograms, so that Prometheus can add those of several members.
+// Bounds returns the cumulative number of runs up to each power of two of nanoseconds, keyed by the bound in seconds. All histograms have the same bounds, so that Prometheus can add those of several members.
 func (d *Distribution) Bounds() map[float64]uint64 {
 	within := map[float64]uint64{}
 	seen, i := uint64(0), 0

@@ -42,7 +42,7 @@ func TestAgreesWithASlice(t *testing.T) {
 				if r.IntN(1000) == 0 {
 					now.Second += r.Int64N(100)
 				}
-				l.Note(uint64(len(made)), now.Second, []byte(now.Client), now.Node, compacted)
+				l.Record(uint64(len(made)), now.Second, []byte(now.Client), now.Node, compacted)
 				made = append(made, now)
 				if r.IntN(100) == 0 {
 					stored.save(l)
@@ -88,18 +88,18 @@ func TestAgreesWithASlice(t *testing.T) {
 				t.Fatalf("seed %d: until second %d revision %d was made, want %d", seed, second, got, want)
 			}
 		}
-		if l.bytes > keptBytes+2*len(made) {
+		if l.bytes > retainedBytes+2*len(made) {
 			t.Errorf("seed %d: %d revisions take %d bytes", seed, len(made), l.bytes)
 		}
 	}
 }
 
-// TestOldGroupsGo: when a long history is compacted, only its last groups stay. The rows of the others are dropped too.
-func TestOldGroupsGo(t *testing.T) {
+// TestOldGroupsAreDropped: when a long history is compacted, only its last groups stay. The rows of the others are dropped too.
+func TestOldGroupsAreDropped(t *testing.T) {
 	const revisions = 3 << 20
 	l, stored := &Log{}, disk{}
 	for rev := uint64(1); rev <= revisions; rev++ {
-		l.Note(rev, 1e9, []byte{'a' + byte(rev%20)}, "", rev/2)
+		l.Record(rev, 1e9, []byte{'a' + byte(rev%20)}, "", rev/2)
 		if rev%1000 == 0 {
 			stored.save(l)
 		}
@@ -110,15 +110,15 @@ func TestOldGroupsGo(t *testing.T) {
 		t.Errorf("%d bytes are left; the oldest revision that can be read is by %q, the first by %q", l.bytes, got.Client, read.At(1).Client)
 	}
 	for rev := uint64(revisions + 1); rev < revisions+10_000; rev++ {
-		l.Note(rev, 1e9, []byte{'a' + byte(rev%20)}, "", revisions)
+		l.Record(rev, 1e9, []byte{'a' + byte(rev%20)}, "", revisions)
 	}
 	stored.save(l)
 	size := 0
 	for _, value := range stored {
 		size += len(value)
 	}
-	if l.bytes < keptBytes-groupBytes || l.bytes > keptBytes+groupBytes || size != l.bytes {
-		t.Errorf("%d bytes are left, and %d in rows, want about %d", l.bytes, size, keptBytes)
+	if l.bytes < retainedBytes-groupBytes || l.bytes > retainedBytes+groupBytes || size != l.bytes {
+		t.Errorf("%d bytes are left, and %d in rows, want about %d", l.bytes, size, retainedBytes)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestSameBytes(t *testing.T) {
 		l, stored, second := &Log{}, disk{}, int64(5)
 		for rev := 1; rev <= 30_000; rev++ {
 			second += int64(r.IntN(300) / 299)
-			l.Note(uint64(rev), second, fmt.Append(nil, r.IntN(300)), "n", 0)
+			l.Record(uint64(rev), second, fmt.Append(nil, r.IntN(300)), "n", 0)
 			if rev%every == 0 {
 				stored.save(l)
 			}
@@ -149,12 +149,12 @@ func TestSameBytes(t *testing.T) {
 	}
 }
 
-func TestLongNamesAreCut(t *testing.T) {
+func TestLongNamesAreTruncated(t *testing.T) {
 	long := strings.Repeat("n", TextMax-1)
 	for text, want := range map[string]string{"": "", long + "o": long + "o", long + "op": long + "o", long + "é": long, long + "\x80\x80\x80\x80\x80": long[:TextMax-2]} {
 		l := &Log{}
-		l.Note(1, 1, []byte(text), text, 0)
-		l.Note(2, 1, []byte(text), text, 0)
+		l.Record(1, 1, []byte(text), text, 0)
+		l.Record(2, 1, []byte(text), text, 0)
 		read := l.Read()
 		if got := read.At(2); got != (Origin{want, want, 1}) {
 			t.Errorf("%q became %+v", text, got)
@@ -165,7 +165,7 @@ func TestLongNamesAreCut(t *testing.T) {
 func TestDamagedRowsAreNotKnown(t *testing.T) {
 	l, stored := &Log{}, disk{}
 	for rev := uint64(1); rev <= 20_000; rev++ {
-		l.Note(rev, 1e9, fmt.Append(nil, rev%50), "n", 0)
+		l.Record(rev, 1e9, fmt.Append(nil, rev%50), "n", 0)
 	}
 	stored.save(l)
 	whole := len(l.groups)
@@ -173,7 +173,7 @@ func TestDamagedRowsAreNotKnown(t *testing.T) {
 	last := slices.Max(slices.Collect(maps.Keys(stored)))
 	stored[last] = append(stored[last], codeNew)
 	l = stored.load(20_000)
-	l.Note(20_001, 1e9, []byte("new"), "n", 0)
+	l.Record(20_001, 1e9, []byte("new"), "n", 0)
 	read := l.Read()
 	if read.At(5000) != (Origin{}) || read.At(20_000) != (Origin{}) || read.At(20_001).Client != "new" || read.At(l.groups[1].first).Client == "" || whole < 3 {
 		t.Errorf("of %d groups: 5000 is by %+v, 20000 by %+v, 20001 by %+v", whole, read.At(5000), read.At(20_000), read.At(20_001))
@@ -184,14 +184,14 @@ func TestDamagedRowsAreNotKnown(t *testing.T) {
 func FuzzGroup(f *testing.F) {
 	l, stored := &Log{}, disk{}
 	for rev := uint64(1); rev <= 300; rev++ {
-		l.Note(rev, int64(rev/10), fmt.Append(nil, rev%250/3), "n", 0)
+		l.Record(rev, int64(rev/10), fmt.Append(nil, rev%250/3), "n", 0)
 	}
 	stored.save(l)
 	f.Add(stored[rowName(1, 0)], uint64(100))
 	f.Fuzz(func(t *testing.T, data []byte, last uint64) {
 		last = min(last, 1<<62)
 		l := Load([]string{rowName(1, 0)}, [][]byte{data}, last)
-		l.Note(last+1, 1<<40, []byte("next"), "n", 0)
+		l.Record(last+1, 1<<40, []byte("next"), "n", 0)
 		read := l.Read()
 		if got := read.At(last + 1); got != (Origin{"next", "n", 1 << 40}) {
 			t.Errorf("the next revision is by %+v", got)
@@ -209,7 +209,7 @@ func BenchmarkNote(b *testing.B) {
 			}
 			l := &Log{}
 			for i := range b.N {
-				l.Note(uint64(i+1), 1e9, names[i%clients], "ams-1", 0)
+				l.Record(uint64(i+1), 1e9, names[i%clients], "ams-1", 0)
 			}
 			b.ReportMetric(float64(l.bytes)/float64(b.N), "B/rev")
 		})

@@ -5,14 +5,14 @@ import (
 	"sort"
 )
 
-// span is revisions of one origin that follow each other. It ends where the next one begins.
+// span is a run of consecutive revisions with one origin. It ends where the next one begins.
 type span struct {
 	first  uint64
 	second int64
 	name   int
 }
 
-// Reader looks origins up. It keeps the group that it read last, so that revisions that are close together cost little. Nobody may call Note during At.
+// Reader looks up origins. It caches the group that it read last, so lookups of nearby revisions are cheap. Record must not run concurrently with At.
 type Reader struct {
 	log   *Log
 	first uint64 // the group that was decoded last, and its size at that time
@@ -50,10 +50,10 @@ func (r *Reader) At(revision uint64) Origin {
 
 // Until returns the last revision that was made up to a second, 0 if it is not known.
 func (l *Log) Until(second int64) uint64 {
-	next := l.last + 1 // what follows was made later
+	next := l.last + 1 // revisions from next on were made after second
 	for i := len(l.groups) - 1; i >= 0; i-- {
 		g := &l.groups[i]
-		if begins, ok := g.begins(); ok && begins <= second {
+		if begins, ok := g.startSecond(); ok && begins <= second {
 			spans, _, ok := g.decode(nil, nil)
 			if !ok {
 				return 0
@@ -68,8 +68,8 @@ func (l *Log) Until(second int64) uint64 {
 	return 0
 }
 
-// begins returns the second in which the group begins.
-func (g *group) begins() (second int64, ok bool) {
+// startSecond returns the second in which the group begins.
+func (g *group) startSecond() (second int64, ok bool) {
 	d := decoder{g.b}
 	d.byte()
 	d.number()
@@ -77,19 +77,19 @@ func (g *group) begins() (second int64, ok bool) {
 	return second, d.b != nil
 }
 
-// decode appends what the group says. It reports false if the group is damaged.
+// decode appends the spans and names of the group. It returns false if the group is damaged.
 func (g *group) decode(spans []span, names []Origin) ([]span, []Origin, bool) {
 	d := decoder{g.b}
 	if d.byte() != groupFormat || d.number() != g.first {
 		return spans, names, false
 	}
 	next, second := g.first, d.signed()
-	whole := false // the last code was one of a name
+	whole := false // the last code was that of a name
 	for len(d.b) > 0 {
 		name := int(d.byte())
-		whole = name < codeAgain
+		whole = name < codeRepeat
 		switch name {
-		case codeAgain:
+		case codeRepeat:
 			n := d.number()
 			if next+n < next || next == g.first {
 				return spans, names, false

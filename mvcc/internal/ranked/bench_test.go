@@ -31,7 +31,7 @@ func fill(b *testing.B, l Layout) (w *world, r *Root) {
 		e.Value = nil
 	}
 	for i := range million {
-		if l == Placed {
+		if l == Positional {
 			e.Major, e.Main = 1<<63+uint64(i), uint64(i)
 		} else {
 			nth(&e, i)
@@ -56,7 +56,7 @@ func BenchmarkFill(b *testing.B) {
 				}
 				b.StartTimer()
 				for i := range million {
-					if l == Placed {
+					if l == Positional {
 						e.Major, e.Main = 1<<63+uint64(i), uint64(i)
 					} else {
 						nth(&e, i)
@@ -112,7 +112,7 @@ func BenchmarkDeletePut(b *testing.B) {
 }
 
 func BenchmarkAtRank(b *testing.B) {
-	for name, l := range map[string]Layout{"scored": Scored, "placed": Placed} {
+	for name, l := range map[string]Layout{"scored": Scored, "placed": Positional} {
 		b.Run(name, func(b *testing.B) {
 			w, r := fill(b, l)
 			var e Entry
@@ -125,7 +125,7 @@ func BenchmarkAtRank(b *testing.B) {
 				e = Entry{}
 				for b.Loop() {
 					i := rand.IntN(million)
-					if l == Placed {
+					if l == Positional {
 						e.Major = 1<<63 + uint64(i)
 					} else {
 						nth(&e, i)
@@ -139,7 +139,7 @@ func BenchmarkAtRank(b *testing.B) {
 
 // BenchmarkQueue appends and takes from the front.
 func BenchmarkQueue(b *testing.B) {
-	w, r := fill(b, Placed)
+	w, r := fill(b, Positional)
 	e := Entry{Major: 1<<63 + million, Value: []byte("0123456789")}
 	b.ReportAllocs()
 	for b.Loop() {

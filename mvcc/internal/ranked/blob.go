@@ -33,7 +33,7 @@ func (f *Forest) shareBlob(ref slab.Ref, n int) {
 	f.grown += blobSize(n)
 }
 
-// dropBlob counts one leaf less, and frees the blob with the last one.
+// dropBlob removes one reference to a blob, and frees the blob with the last one.
 func (f *Forest) dropBlob(ref slab.Ref, n int) {
 	f.grown -= blobSize(n)
 	refs := f.blobRefs(ref)
@@ -50,10 +50,10 @@ func (b leaf) eachBlob(l Layout, fn func(ref slab.Ref, n int)) {
 	b.blobsUntil(l, b.used(), fn)
 }
 
-// blobsUntil calls fn for the blobs of the entries in front of end.
+// blobsUntil calls fn for the blobs of the entries before end.
 func (b leaf) blobsUntil(l Layout, end int, fn func(ref slab.Ref, n int)) {
 	for off := l.head(); off < end; {
-		out := b.outsideOf(l, off)
+		out := b.blobsOf(l, off)
 		if out.name != 0 {
 			fn(out.name, out.nameLen)
 		}
@@ -64,13 +64,13 @@ func (b leaf) blobsUntil(l Layout, end int, fn func(ref slab.Ref, n int)) {
 	}
 }
 
-func (f *Forest) outsideBytes(b leaf, l Layout) (n int64) {
+func (f *Forest) blobBytes(b leaf, l Layout) (n int64) {
 	b.eachBlob(l, func(_ slab.Ref, size int) { n += blobSize(size) })
 	return n
 }
 
-// addOutside stores the long strings of an entry as blobs. If the entry that it replaces has the same name or value, its blobs are used again.
-func (f *Forest) addOutside(e *Entry, old outside) (out outside) {
+// addBlobs stores the long strings of an entry as blobs. If the entry that it replaces has the same name or value, its blobs are used again.
+func (f *Forest) addBlobs(e *Entry, old entryBlobs) (out entryBlobs) {
 	if len(e.Name) > inlineMax {
 		if out.name = old.name; out.name == 0 {
 			out.name = f.addBlob(e.Name)

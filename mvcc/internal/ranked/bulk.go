@@ -11,19 +11,19 @@ import (
 // Bulk gathers entries for one tree, in any order. The zero value is empty and ready.
 type Bulk struct {
 	list   []Entry
-	places []bulkPlace
-	spare  []bulkPlace
+	keys   []bulkKey
+	spare  []bulkKey
 	leaves []uint32
 }
 
-// bulkPlace is the place of one entry, or of several entries with the same place.
-type bulkPlace struct {
+// bulkKey is the position of one entry, or of several entries with the same position.
+type bulkKey struct {
 	major     uint64
 	at, first uint32 // indexes in the list: of the last of these entries, which stays, and of the first
 }
 
 const (
-	bulkMax   = 1 << 20 // entries for which memory is kept
+	bulkMax   = 1 << 20 // the largest capacity, in entries, that is reused
 	radixMin  = 96      // with fewer, comparing them is cheaper than counting
 	radixBits = 8
 )
@@ -42,17 +42,17 @@ func (b *Bulk) Reset() {
 	if cap(b.list) > bulkMax {
 		*b = Bulk{}
 	}
-	b.list, b.places = b.list[:0], b.places[:0]
+	b.list, b.keys = b.list[:0], b.keys[:0]
 }
 
-// sort orders the places. Entries of the same place stay in the order in which they were added.
+// sort orders the keys. Entries with the same position stay in the order in which they were added.
 func (b *Bulk) sort() {
-	b.places = slices.Grow(b.places[:0], len(b.list))
+	b.keys = slices.Grow(b.keys[:0], len(b.list))
 	for i := range b.list {
-		b.places = append(b.places, bulkPlace{b.list[i].Major, uint32(i), uint32(i)})
+		b.keys = append(b.keys, bulkKey{b.list[i].Major, uint32(i), uint32(i)})
 	}
-	if len(b.places) < radixMin {
-		slices.SortFunc(b.places, func(x, y bulkPlace) int {
+	if len(b.keys) < radixMin {
+		slices.SortFunc(b.keys, func(x, y bulkKey) int {
 			if x.major != y.major {
 				return cmp.Compare(x.major, y.major)
 			}
@@ -61,13 +61,13 @@ func (b *Bulk) sort() {
 		return
 	}
 	b.radix()
-	for i := 0; i < len(b.places); {
+	for i := 0; i < len(b.keys); {
 		end := i + 1
-		for end < len(b.places) && b.places[end].major == b.places[i].major {
+		for end < len(b.keys) && b.keys[end].major == b.keys[i].major {
 			end++
 		}
 		if end > i+1 {
-			slices.SortStableFunc(b.places[i:end], func(x, y bulkPlace) int {
+			slices.SortStableFunc(b.keys[i:end], func(x, y bulkKey) int {
 				return bytes.Compare(b.list[x.at].Name, b.list[y.at].Name)
 			})
 		}
@@ -78,93 +78,91 @@ func (b *Bulk) sort() {
 // radix sorts by major, byte by byte from the last. It skips bytes that are equal in all majors.
 func (b *Bulk) radix() {
 	differ := uint64(0)
-	for i := range b.places {
-		differ |= b.places[i].major ^ b.places[0].major
+	for i := range b.keys {
+		differ |= b.keys[i].major ^ b.keys[0].major
 	}
-	b.spare = slices.Grow(b.spare[:0], len(b.places))[:len(b.places)]
+	b.spare = slices.Grow(b.spare[:0], len(b.keys))[:len(b.keys)]
 	for shift := 0; shift < 64; shift += radixBits {
 		if byte(differ>>shift) == 0 {
 			continue
 		}
 		var at [1 << radixBits]uint32
-		for i := range b.places {
-			at[byte(b.places[i].major>>shift)]++
+		for i := range b.keys {
+			at[byte(b.keys[i].major>>shift)]++
 		}
 		sum := uint32(0)
 		for i, n := range at {
 			at[i], sum = sum, sum+n
 		}
-		for _, p := range b.places {
+		for _, p := range b.keys {
 			d := byte(p.major >> shift)
 			b.spare[at[d]] = p
 			at[d]++
 		}
-		b.places, b.spare = b.spare, b.places
+		b.keys, b.spare = b.spare, b.keys
 	}
 }
 
-// unite keeps one entry for each place, and reports the entries that it replaces.
-func (b *Bulk) unite(was func(i, by int, old *Entry)) {
+// deduplicate keeps one entry for each position, and reports the entries that it replaces.
+func (b *Bulk) deduplicate(onReplace func(i, by int, old *Entry)) {
 	n := 0
-	for _, p := range b.places {
+	for _, p := range b.keys {
 		if n > 0 {
-			last := &b.places[n-1]
+			last := &b.keys[n-1]
 			if last.major == p.major && bytes.Equal(b.list[last.at].Name, b.list[p.at].Name) {
-				if was != nil {
-					was(int(p.at), int(last.at), &b.list[last.at])
+				if onReplace != nil {
+					onReplace(int(p.at), int(last.at), &b.list[last.at])
 				}
 				last.at = p.at
 				continue
 			}
 		}
-		b.places[n] = p
+		b.keys[n] = p
 		n++
 	}
-	b.places = b.places[:n]
+	b.keys = b.keys[:n]
 }
 
-// PutAll does Put for all entries in the order in which they were added. Its cost is per leaf, not per entry, so a start fills trees with it. Unless
-// was is nil, it is called for each entry that replaces another, with the numbers of both and the replaced entry. The second number is -1 if that
-// entry was in the tree before.
-func (f *Forest) PutAll(r *Root, b *Bulk, was func(i, by int, old *Entry)) {
+// PutAll calls Put for all entries in the order in which they were added. Its cost is per leaf, not per entry, so startup uses it to fill trees. Unless onReplace is nil, it is called for each entry that replaces another, with the indexes of both and the replaced entry. The second index is -1 if that entry was already in the tree.
+func (f *Forest) PutAll(r *Root, b *Bulk, onReplace func(i, by int, old *Entry)) {
 	b.sort()
-	b.unite(was)
-	if !r.many && len(b.places) > 0 {
-		f.putAllBare(r, b, was)
+	b.deduplicate(onReplace)
+	if !r.hasNodes && len(b.keys) > 0 {
+		f.putAllBare(r, b, onReplace)
 		return
 	}
-	for at, fetched := 0, 0; at < len(b.places); {
-		n := f.putSome(r, b, b.places[at:], was)
+	for at, fetched := 0, 0; at < len(b.keys); {
+		n := f.putSome(r, b, b.keys[at:], onReplace)
 		if at += n; n == 1 && at >= fetched {
-			fetched = at + f.fetch(*r, b, b.places[at:])
+			fetched = at + f.prefetch(*r, b, b.keys[at:])
 		}
 	}
 }
 
-// fetch brings the leaves of the first places into the processor's cache, so that it waits for all of them at once. It returns how many.
-func (f *Forest) fetch(r Root, b *Bulk, places []bulkPlace) int {
+// prefetch brings the leaves of the first few positions into the CPU's cache, so that the cache misses overlap. It returns how many.
+func (f *Forest) prefetch(r Root, b *Bulk, positions []bulkKey) int {
 	var refs [16]uint32
 	var leaves [len(refs)]leaf
-	n := min(len(places), len(refs))
-	for i, p := range places[:n] {
+	n := min(len(positions), len(refs))
+	for i, p := range positions[:n] {
 		refs[i] = f.reach(f.root(r), r.layout, p.major, b.list[p.at].Name)
 	}
 	for i, ref := range refs[:n] {
 		leaves[i] = f.leaf(ref)
 	}
 	for _, b := range leaves[:n] {
-		b.warm()
+		b.prefetch()
 	}
 	return n
 }
 
 // putAllBare puts all into a tree without nodes.
-func (f *Forest) putAllBare(r *Root, b *Bulk, was func(i, by int, old *Entry)) {
+func (f *Forest) putAllBare(r *Root, b *Bulk, onReplace func(i, by int, old *Entry)) {
 	l, ref := r.layout, r.at
 	if ref != 0 {
 		ref = f.ownLeaf(ref, l)
 	}
-	leaves := f.mergeAll(ref, l, b, b.places, was)
+	leaves := f.mergeAll(ref, l, b, b.keys, onReplace)
 	r.at = leaves[0]
 	if len(leaves) == 1 {
 		return
@@ -172,28 +170,28 @@ func (f *Forest) putAllBare(r *Root, b *Bulk, was func(i, by int, old *Entry)) {
 	n, size := f.newNode(true), nodeSize(true)
 	for i, ref := range leaves {
 		if i < 2 {
-			n.insert(i, f.leafKid(ref, l))
+			n.insert(i, f.leafChild(ref, l))
 		}
 		size += f.Bytes(Root{at: ref, layout: l})
 	}
-	r.at, r.many = f.takeRow(row{n, size}), true
-	f.hangAll(r, leaves[1:])
+	r.at, r.hasNodes = f.allocRow(row{n, size}), true
+	f.attachAll(r, leaves[1:])
 }
 
-// putSome puts the first places that belong to one leaf, and returns how many there were.
-func (f *Forest) putSome(r *Root, b *Bulk, places []bulkPlace, was func(i, by int, old *Entry)) int {
+// putSome puts the leading entries that belong to one leaf, and returns how many there were.
+func (f *Forest) putSome(r *Root, b *Bulk, positions []bulkKey, onReplace func(i, by int, old *Entry)) int {
 	f.grown = 0
 	l, top := r.layout, f.root(*r)
-	if int(top.total)+len(places) > math.MaxUint32 {
+	if int(top.total)+len(positions) > math.MaxUint32 {
 		panic(fmt.Sprintf("ranked: a tree of %d entries is full", top.total))
 	}
 	var p path
-	p.find(f, top, l, places[0].major, b.list[places[0].at].Name)
-	n := len(places)
+	p.find(f, top, l, positions[0].major, b.list[positions[0].at].Name)
+	n := len(positions)
 	if next := p; next.next() {
-		n = f.before(&next, l, b, places)
+		n = f.before(&next, l, b, positions)
 	}
-	if e := &b.list[places[0].at]; n == 1 { // one new entry needs no merge
+	if e := &b.list[positions[0].at]; n == 1 { // one new entry needs no merge
 		at := Spot{path: p, leaf: p.leaf()}
 		if at.spot = f.seek(f.leaf(at.leaf), l, e.Major, e.Name); !at.spot.found {
 			f.PutAt(r, &at, e)
@@ -201,23 +199,23 @@ func (f *Forest) putSome(r *Root, b *Bulk, places []bulkPlace, was func(i, by in
 		}
 	}
 	top = p.own(f)
-	leaves := f.mergeAll(f.ownLeaf(p.leaf(), l), l, b, places[:n], was)
+	leaves := f.mergeAll(f.ownLeaf(p.leaf(), l), l, b, positions[:n], onReplace)
 	d := p.depth - 1
-	p.nodes[d].set(p.slots[d], f.leafKid(leaves[0], l))
+	p.nodes[d].set(p.slots[d], f.leafChild(leaves[0], l))
 	for d--; d >= 0; d-- {
-		p.nodes[d].set(p.slots[d], nodeKid(p.nodes[d+1]))
+		p.nodes[d].set(p.slots[d], nodeChild(p.nodes[d+1]))
 	}
 	f.setRoot(*r, top)
-	f.hangAll(r, leaves)
+	f.attachAll(r, leaves)
 	return n
 }
 
-// before counts the places in front of the leaf at the end of a path. At least the first one is.
-func (f *Forest) before(next *path, l Layout, b *Bulk, places []bulkPlace) int {
+// before counts the positions that precede the leaf at the end of a path. At least the first one does.
+func (f *Forest) before(next *path, l Layout, b *Bulk, positions []bulkKey) int {
 	major := next.nodes[next.depth-1].major[next.slots[next.depth-1]]
 	n := 1
-	for ; n < len(places); n++ {
-		p := &places[n]
+	for ; n < len(positions); n++ {
+		p := &positions[n]
 		if p.major > major || p.major == major && f.compare(f.leaf(next.leaf()), l, l.head(), major, b.list[p.at].Name) <= 0 {
 			break
 		}
@@ -225,8 +223,8 @@ func (f *Forest) before(next *path, l Layout, b *Bulk, places []bulkPlace) int {
 	return n
 }
 
-// hangAll adds leaves to the tree, each behind the one before. The first is in the tree already. It adds their bytes to the tree's.
-func (f *Forest) hangAll(r *Root, leaves []uint32) {
+// attachAll adds leaves to the tree, each after the previous one. The first is already in the tree. It adds their bytes to the tree's total.
+func (f *Forest) attachAll(r *Root, leaves []uint32) {
 	l := r.layout
 	for i := 1; i < len(leaves); i++ {
 		f.grown = 0
@@ -235,7 +233,7 @@ func (f *Forest) hangAll(r *Root, leaves []uint32) {
 		var p path
 		p.find(f, f.root(*r), l, before.first(l), f.name(before, l, at))
 		p.own(f)
-		f.setRoot(*r, f.hang(&p, f.leafKid(leaves[i], l)))
+		f.setRoot(*r, f.attach(&p, f.leafChild(leaves[i], l)))
 	}
 }
 
@@ -244,63 +242,62 @@ func firstBody(b leaf, l Layout) int {
 	return body
 }
 
-// mergeAll puts places into a leaf that is owned, or into no leaf, and returns the resulting leaves. They are good until the next call.
-func (f *Forest) mergeAll(ref uint32, l Layout, b *Bulk, places []bulkPlace, was func(i, by int, old *Entry)) []uint32 {
-	from := baseOf(l, &b.list[places[0].at])
+// mergeAll merges entries into an unshared leaf, or into nothing if ref is 0, and returns the resulting leaves. The slice is valid until the next call.
+func (f *Forest) mergeAll(ref uint32, l Layout, b *Bulk, positions []bulkKey, onReplace func(i, by int, old *Entry)) []uint32 {
+	from := baseOf(l, &b.list[positions[0].at])
 	var into leaf
 	at, used, flags := 0, 0, byte(0)
 	if ref != 0 {
 		into = f.leaf(ref)
-		into.warm()
+		into.prefetch()
 		at, used, from, flags = l.head(), into.used(), into.base(l), into.flags()
 	}
-	all, copied := f.wide[:0], at // the part of the leaf in front of copied is in all, or was replaced
-	for i := range places {
-		p := &places[i]
+	all, copied := f.scratch[:0], at // the part of the leaf before copied is in all, or was replaced
+	for i := range positions {
+		p := &positions[i]
 		e := &b.list[p.at]
 		var end int
-		var gone outside
-		at, end = f.follow(into, l, at, used, p.major, e.Name)
+		var oldBlobs entryBlobs
+		at, end = f.seekFrom(into, l, at, used, p.major, e.Name)
 		all = append(all, into[copied:at]...)
 		if end > at {
-			gone = f.replaced(into, l, at, p, was)
+			oldBlobs = f.replaced(into, l, at, p, onReplace)
 		}
-		out := f.addOutside(e, gone)
+		out := f.addBlobs(e, oldBlobs)
 		all = append(all, f.pack(l, from, e, out)...)
 		flags |= out.flags(e)
-		if gone.value != 0 && gone.value != out.value {
-			f.dropBlob(gone.value, gone.valueLen)
+		if oldBlobs.value != 0 && oldBlobs.value != out.value {
+			f.dropBlob(oldBlobs.value, oldBlobs.valueLen)
 		}
 		at, copied = end, end
 	}
 	all = append(all, into[copied:used]...)
-	f.wide = all
+	f.scratch = all
 	if ref != 0 {
 		f.grown -= int64(len(into))
 		f.free(ref, into)
 	}
-	b.leaves = f.cutAll(b.leaves[:0], l, from, all, flags)
+	b.leaves = f.packLeaves(b.leaves[:0], l, from, all, flags)
 	return b.leaves
 }
 
 // replaced reports an entry of a leaf that is replaced, and returns its blobs.
-func (f *Forest) replaced(b leaf, l Layout, at int, p *bulkPlace, was func(i, by int, old *Entry)) (gone outside) {
-	if was != nil {
+func (f *Forest) replaced(b leaf, l Layout, at int, p *bulkKey, onReplace func(i, by int, old *Entry)) (gone entryBlobs) {
+	if onReplace != nil {
 		var old Entry
-		f.open(b, l, at, &old)
-		was(int(p.first), -1, &old)
+		f.unpack(b, l, at, &old)
+		onReplace(int(p.first), -1, &old)
 	}
 	if b.blobs() {
-		gone = b.outsideOf(l, at)
+		gone = b.blobsOf(l, at)
 	}
 	return gone
 }
 
-// follow looks for a place from the entry at off on. That entry ends at end. If there is no such entry, end equals at, the offset where it would
-// begin.
-func (f *Forest) follow(b leaf, l Layout, off, used int, major uint64, name []byte) (at, end int) {
+// seekFrom looks for a position, starting with the entry at off. The entry found begins at at and ends at end. If there is no such entry, end equals at, the offset where it would begin.
+func (f *Forest) seekFrom(b leaf, l Layout, off, used int, major uint64, name []byte) (at, end int) {
 	from := uint64(0)
-	if l == Placed && used > 0 {
+	if l == Positional && used > 0 {
 		from = b.baseMajor()
 	}
 	for off < used {
@@ -322,15 +319,15 @@ func (f *Forest) follow(b leaf, l Layout, off, used int, major uint64, name []by
 	return off, off
 }
 
-// cutAll packs entries into leaves of about the same size, and appends these to dst.
-func (f *Forest) cutAll(dst []uint32, l Layout, from base, all []byte, flags byte) []uint32 {
-	room := leafMax - l.head()
-	parts := (len(all) + room - 1) / room
+// packLeaves packs entries into leaves of about the same size, and appends these to dst.
+func (f *Forest) packLeaves(dst []uint32, l Layout, from base, all []byte, flags byte) []uint32 {
+	capacity := leafMax - l.head()
+	parts := (len(all) + capacity - 1) / capacity
 	target := (len(all) + parts - 1) / parts
 	start := 0
 	for off := 0; off < len(all); {
 		_, end := span(all, off)
-		if off > start && (end-start > room || off-start >= target) {
+		if off > start && (end-start > capacity || off-start >= target) {
 			dst = append(dst, f.build(l, from, all[start:off], flags))
 			start = off
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// putAll does the same to a tree and its model, and compares what was told of replaced entries with what each Put met.
+// putAll applies the same entries to a tree and its model, and compares the reported replacements with those that single Puts make.
 func (w *world) putAll(i int, list []Entry) string {
 	m, r := w.models[i], w.roots[i]
 	var b Bulk
@@ -29,7 +29,7 @@ func (w *world) putAll(i int, list []Entry) string {
 		}
 		shown := *old
 		if by >= 0 {
-			if replaced[by] || place(&list[by], &list[i]) != 0 || by >= i {
+			if replaced[by] || comparePositions(&list[by], &list[i]) != 0 || by >= i {
 				wrong = fmt.Sprintf("entry %d is replaced by %d", by, i)
 			}
 			replaced[by] = true

@@ -29,10 +29,10 @@ func (w *world) check() (wrong string) {
 	c := &checker{w, map[*node]int{}, map[uint32]int{}, map[slab.Ref]int{}, Entry{}, false, 0, [2]uint32{}}
 	for _, r := range w.roots {
 		c.any, c.bytes, c.ends = false, 0, [2]uint32{r.at, r.at}
-		if r.many {
+		if r.hasNodes {
 			top := w.f.root(*r)
 			c.ends = [2]uint32{w.f.edge(*r, false), w.f.edge(*r, true)}
-			c.that(top.n > 1 || top.kids == nil, "a top with %d kids", top.n)
+			c.that(top.n > 1 || top.children == nil, "a top with %d kids", top.n)
 			c.node(top, r.layout, true)
 		} else if r.at != 0 {
 			c.leaf(r.at, r.layout)
@@ -42,15 +42,15 @@ func (w *world) check() (wrong string) {
 	size := int64(0)
 	for n, refs := range c.nodes {
 		c.that(int(n.refs) == refs, "a node has %d references, says %d", refs, n.refs)
-		size += nodeSize(n.kids == nil)
+		size += nodeSize(n.children == nil)
 	}
 	warm := int64(0)
 	for ref := range c.leafs {
-		if b := w.f.leaf(ref); b.warmer() {
+		if b := w.f.leaf(ref); b.offloadable() {
 			warm += int64(len(b))
 		}
 	}
-	c.that(warm == w.f.Warm(), "leaves with values to drop take %d bytes, Warm says %d", warm, w.f.Warm())
+	c.that(warm == w.f.OffloadableBytes(), "leaves with values to drop take %d bytes, Warm says %d", warm, w.f.OffloadableBytes())
 	c.that(size == w.f.nodes, "nodes take %d bytes, the forest says %d", size, w.f.nodes)
 	for ref, refs := range c.leafs {
 		got := *w.f.leaf(ref).refs()
@@ -76,16 +76,16 @@ func (c *checker) that(ok bool, format string, args ...any) {
 func (c *checker) node(n *node, l Layout, top bool) (count uint32, first uint64) {
 	c.nodes[n]++
 	fresh := c.nodes[n] == 1
-	c.bytes += nodeSize(n.kids == nil)
+	c.bytes += nodeSize(n.children == nil)
 	c.that(n.n >= 1 && n.n <= fan, "a node of %d kids", n.n)
 	for i := range n.n {
 		var below uint32
 		var major uint64
-		if n.kids != nil {
-			was := c.nodes[n.kids[i]]
-			below, major = c.node(n.kids[i], l, false)
+		if n.children != nil {
+			was := c.nodes[n.children[i]]
+			below, major = c.node(n.children[i], l, false)
 			if !fresh {
-				c.nodes[n.kids[i]] = was // counted through the other reference to n
+				c.nodes[n.children[i]] = was // counted through the other reference to n
 			}
 		} else {
 			was := c.leafs[n.leaf[i]]
@@ -118,10 +118,10 @@ func (c *checker) leaf(ref uint32, l Layout) (uint32, uint64) {
 	for off := l.head(); off < used; n++ {
 		last = off
 		var e Entry
-		end := c.w.f.open(b, l, off, &e)
-		c.that(!c.any || place(&c.last, &e) < 0, "%s comes behind %s", show(&e), show(&c.last))
+		end := c.w.f.unpack(b, l, off, &e)
+		c.that(!c.any || comparePositions(&c.last, &e) < 0, "%s comes behind %s", show(&e), show(&c.last))
 		c.last, c.any = e, true
-		out := b.outsideOf(l, off)
+		out := b.blobsOf(l, off)
 		c.that((out.name != 0) == (len(e.Name) > inlineMax), "a name of %d bytes lies in the wrong place", len(e.Name))
 		c.that((out.value != 0) == (len(e.Value) > inlineMax), "a value of %d bytes lies in the wrong place", len(e.Value))
 		flags := out.flags(&e)

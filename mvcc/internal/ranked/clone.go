@@ -9,7 +9,7 @@ import (
 // row is the entry in the forest's table of a root with more than one leaf.
 type row struct {
 	top   *node
-	bytes int64 // of all below
+	bytes int64 // memory of the whole tree
 }
 
 const rowSize = int64(unsafe.Sizeof(row{}))
@@ -23,9 +23,8 @@ func (f *Forest) setRoot(r Root, top *node) {
 	row.bytes += f.grown
 }
 
-// takeRow finds a free row. Clones may call it at the same time, beside readers. When a larger table replaces the present one, readers go on with the
-// old table: their rows do not change meanwhile.
-func (f *Forest) takeRow(v row) uint32 {
+// allocRow finds a free row. Clone may call it from several goroutines, concurrently with readers. When a larger table replaces the current one, readers continue with the old table, since their rows do not change meanwhile.
+func (f *Forest) allocRow(v row) uint32 {
 	f.rowsMu.Lock()
 	defer f.rowsMu.Unlock()
 	rows := *f.rows.Load()
@@ -45,7 +44,7 @@ func (f *Forest) takeRow(v row) uint32 {
 	return uint32(at)
 }
 
-func (f *Forest) giveRow(at uint32) {
+func (f *Forest) freeRow(at uint32) {
 	f.rowsMu.Lock()
 	defer f.rowsMu.Unlock()
 	(*f.rows.Load())[at] = row{}
@@ -56,10 +55,10 @@ func (f *Forest) giveRow(at uint32) {
 // clone at once while nobody writes. A clone may only be read. It ends with Release, which counts as a write.
 func (f *Forest) Clone(r Root) Root {
 	switch {
-	case r.many:
+	case r.hasNodes:
 		was := (*f.rows.Load())[r.at]
 		atomic.AddInt32(&was.top.refs, 1)
-		r.at = f.takeRow(was)
+		r.at = f.allocRow(was)
 	case r.at != 0:
 		atomic.AddUint32(f.leaf(r.at).refs(), 1)
 	}
@@ -69,9 +68,9 @@ func (f *Forest) Clone(r Root) Root {
 // Release frees a tree or a clone, with everything that no other tree shares.
 func (f *Forest) Release(r *Root) {
 	switch {
-	case r.many:
+	case r.hasNodes:
 		f.dropNode(f.root(*r), r.layout)
-		f.giveRow(r.at)
+		f.freeRow(r.at)
 	case r.at != 0:
 		f.dropLeaf(r.at, r.layout)
 	}
@@ -84,8 +83,8 @@ func (f *Forest) dropNode(n *node, l Layout) {
 		return
 	}
 	for i := range n.n {
-		if n.kids != nil {
-			f.dropNode(n.kids[i], l)
+		if n.children != nil {
+			f.dropNode(n.children[i], l)
 		} else {
 			f.dropLeaf(n.leaf[i], l)
 		}
@@ -93,17 +92,17 @@ func (f *Forest) dropNode(n *node, l Layout) {
 	f.freeNode(n)
 }
 
-// litter is a node of a discarded tree. Its reference is still counted.
-type litter struct {
+// garbageNode is a node of a discarded tree. Its reference is still counted.
+type garbageNode struct {
 	node   *node
 	layout Layout
 }
 
 // Discard is Release in O(1). Sweep frees the memory later.
 func (f *Forest) Discard(r *Root) {
-	if r.many {
-		f.litter = append(f.litter, litter{f.root(*r), r.layout})
-		f.giveRow(r.at)
+	if r.hasNodes {
+		f.garbage = append(f.garbage, garbageNode{f.root(*r), r.layout})
+		f.freeRow(r.at)
 	} else if r.at != 0 {
 		f.dropLeaf(r.at, r.layout)
 	}
@@ -112,25 +111,25 @@ func (f *Forest) Discard(r *Root) {
 
 // Sweep frees at most max nodes, with their leaves, of discarded trees.
 func (f *Forest) Sweep(max int) {
-	for ; max > 0 && len(f.litter) > 0; max-- {
-		last := len(f.litter) - 1
-		n, l := f.litter[last].node, f.litter[last].layout
-		f.litter[last] = litter{}
-		f.litter = f.litter[:last]
-		if n.kids == nil {
+	for ; max > 0 && len(f.garbage) > 0; max-- {
+		last := len(f.garbage) - 1
+		n, l := f.garbage[last].node, f.garbage[last].layout
+		f.garbage[last] = garbageNode{}
+		f.garbage = f.garbage[:last]
+		if n.children == nil {
 			f.dropNode(n, l)
 			continue
 		}
 		if atomic.AddInt32(&n.refs, -1) > 0 {
 			continue
 		}
-		for _, kid := range n.kids[:n.n] {
-			f.litter = append(f.litter, litter{kid, l})
+		for _, child := range n.children[:n.n] {
+			f.garbage = append(f.garbage, garbageNode{child, l})
 		}
 		f.freeNode(n)
 	}
-	if len(f.litter) == 0 {
-		f.litter = nil
+	if len(f.garbage) == 0 {
+		f.garbage = nil
 	}
 }
 

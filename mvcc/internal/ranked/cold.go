@@ -2,26 +2,23 @@ package ranked
 
 import "encoding/binary"
 
-// ColdMin is the shortest value that Chill drops, in bytes. An entry keeps its place, its revision and a length, which take ten to thirty bytes.
-// Dropping shorter values would save little for a read from the disk.
+// ColdMin is the length in bytes of the shortest value that Offload drops. An entry keeps its position, its revision and a length, which take ten to thirty bytes. Dropping shorter values would save too little to be worth a disk read.
 const ColdMin = 64
 
-// chillSteps: passing this many leaves without a value to drop costs as much as dropping values from one.
-const chillSteps = 8
+// offloadLeafSteps is how many leaves can be skipped for the cost of dropping the values of one.
+const offloadLeafSteps = 8
 
-// Chill drops values of at least ColdMin bytes from entries that were written up to a main revision. Entry.Cold keeps their length, and the caller
-// knows where to find them. It begins at a rank and passes a number of leaves, fewer if it drops values. It returns the rank to go on from, which is
-// 0 at the end, and the steps left. Leaves that a clone shares stay as they are, and so does a tree of layout Scored, which has no revisions.
-func (f *Forest) Chill(r *Root, rank, steps int, until uint64) (next, left int) {
+// Offload drops values of at least ColdMin bytes from entries that were written up to a main revision. Entry.Cold keeps their length, and the caller knows where to find them. It begins at a rank and visits steps leaves, or fewer if it drops values. It returns the rank at which to continue, which is 0 at the end, and the steps left. It skips leaves that a clone shares, and trees of layout Scored, which have no revisions.
+func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int) {
 	var p path
 	for r.layout != Scored && steps > 0 && rank < f.Len(*r) {
 		ref := r.at
 		p.depth = 0
-		if r.many {
+		if r.hasNodes {
 			rank -= p.rank(f.root(*r), rank)
 			ref = p.leaf()
 		}
-		for !f.leaf(ref).warmer() || p.shared() || f.leaf(ref).shared() {
+		for !f.leaf(ref).offloadable() || p.shared() || f.leaf(ref).shared() {
 			rank += f.leaf(ref).count()
 			if steps--; !p.next() {
 				return 0, steps
@@ -30,14 +27,14 @@ func (f *Forest) Chill(r *Root, rank, steps int, until uint64) (next, left int) 
 			}
 			ref = p.leaf()
 		}
-		steps -= chillSteps
+		steps -= offloadLeafSteps
 		rank += f.leaf(ref).count()
 		f.grown = 0
-		chilled := f.chillLeaf(ref, r.layout, until)
-		if r.many {
-			f.shrunk(r, &p, chilled)
+		offloaded := f.offloadLeaf(ref, r.layout, until)
+		if r.hasNodes {
+			f.rebalance(r, &p, offloaded)
 		} else {
-			r.at = chilled
+			r.at = offloaded
 		}
 	}
 	if r.layout == Scored || rank >= f.Len(*r) {
@@ -56,17 +53,17 @@ func (p *path) shared() bool {
 	return false
 }
 
-// chillLeaf is Chill for a leaf that no clone shares. It returns the leaf's reference, which may have changed.
-func (f *Forest) chillLeaf(ref uint32, l Layout, until uint64) uint32 {
+// offloadLeaf is Offload for a leaf that no clone shares. It returns the leaf's reference, which may have changed.
+func (f *Forest) offloadLeaf(ref uint32, l Layout, until uint64) uint32 {
 	b := f.leaf(ref)
 	from := b.base(l)
-	all, flags, some := f.wide[:0], byte(0), false
+	all, flags, some := f.scratch[:0], byte(0), false
 	for off, used := l.head(), b.used(); off < used; {
 		v := b.valueAt(l, off)
 		hot := v.n >= ColdMin // a cold value takes a few bytes
 		if !hot || from.main+v.main > until {
 			if hot {
-				flags |= hasWarm
+				flags |= hasOffloadable
 			}
 			flags |= b.flags() & hasBlobs
 			all = append(all, b[off:v.end]...)
@@ -87,21 +84,21 @@ func (f *Forest) chillLeaf(ref uint32, l Layout, until uint64) uint32 {
 		all = append(all, seal(e)...)
 		off, some = v.end, true
 	}
-	f.wide = all
+	f.scratch = all
 	if !some {
 		return ref
 	}
 	f.grown -= int64(len(b))
-	chilled := f.build(l, from, all, flags)
+	offloaded := f.build(l, from, all, flags)
 	f.free(ref, b)
-	return chilled
+	return offloaded
 }
 
 // valueSpot says where the value of an entry lies, and the numbers needed to find it.
 type valueSpot struct {
 	body, tag, at, end int
 	n                  int    // length of the value, or of the length that stands for a cold value
-	out, nameOut       bool   // the value is a blob, the name is
+	out, nameOut       bool   // whether the value and the name are blobs
 	main               uint64 // distance of the revision from the leaf's base
 }
 

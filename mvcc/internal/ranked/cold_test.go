@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestChill drops values that are long and old enough, in steps. A clone keeps its values.
-func TestChill(t *testing.T) {
-	for name, l := range map[string]Layout{"hashed": Hashed, "placed": Placed} {
+// TestOffload drops values that are long and old enough, in steps. A clone keeps its values.
+func TestOffload(t *testing.T) {
+	for name, l := range map[string]Layout{"hashed": Hashed, "placed": Positional} {
 		w := newWorld(false)
 		w.add(Make(l), &model{layout: l})
 		const n = 5000
@@ -16,17 +16,17 @@ func TestChill(t *testing.T) {
 			w.put(0, &Entry{Major: 1<<39 + i, Main: i, Sub: uint32(i % 3), Deadline: int64(i % 2), Value: bytes.Repeat([]byte{byte(i)}, sizes[i%8])})
 		}
 		clone, r := w.f.Clone(*w.roots[0]), w.roots[0]
-		if next, left := w.f.Chill(r, 0, n, n); next != 0 || left == 0 || w.f.Warm() == 0 {
-			t.Errorf("%s: Chill of what is shared goes on at %d, with %d steps left, and leaves %d bytes", name, next, left, w.f.Warm())
+		if next, left := w.f.Offload(r, 0, n, n); next != 0 || left == 0 || w.f.OffloadableBytes() == 0 {
+			t.Errorf("%s: Chill of what is shared goes on at %d, with %d steps left, and leaves %d bytes", name, next, left, w.f.OffloadableBytes())
 		}
 		w.f.Release(&clone)
 		before := w.f.Bytes(*r)
-		turns := 0
-		for next := 0; next != 0 || turns == 0; turns++ {
-			next, _ = w.f.Chill(r, next, 1+turns%30, n/2)
+		calls := 0
+		for next := 0; next != 0 || calls == 0; calls++ {
+			next, _ = w.f.Offload(r, next, 1+calls%30, n/2)
 		}
-		if after := w.f.Bytes(*r); turns < 10 || after > before*6/10 {
-			t.Errorf("%s: %d bytes before, %d after %d turns", name, before, after, turns)
+		if after := w.f.Bytes(*r); calls < 10 || after > before*6/10 {
+			t.Errorf("%s: %d bytes before, %d after %d turns", name, before, after, calls)
 		}
 		w.f.Ascend(*r, 0, func(e *Entry) bool {
 			if cold := e.Len() >= ColdMin && e.Main <= n/2; cold != (e.Cold > 0) || e.Len() != sizes[e.Main%8] {
@@ -34,9 +34,9 @@ func TestChill(t *testing.T) {
 			}
 			return true
 		})
-		w.f.Chill(r, 0, 10*n, n)
-		if per := w.f.Bytes(*r) / n; w.f.Warm() != 0 || per > 24 {
-			t.Errorf("%s: %d bytes for each entry with all values dropped, and %d more to drop", name, per, w.f.Warm())
+		w.f.Offload(r, 0, 10*n, n)
+		if per := w.f.Bytes(*r) / n; w.f.OffloadableBytes() != 0 || per > 24 {
+			t.Errorf("%s: %d bytes for each entry with all values dropped, and %d more to drop", name, per, w.f.OffloadableBytes())
 		}
 		if wrong := w.check() + w.models[0].differs(w.f, *r) + w.finish(); wrong != "" {
 			t.Errorf("%s: %s", name, wrong)
@@ -44,12 +44,12 @@ func TestChill(t *testing.T) {
 	}
 }
 
-// TestChillScored: without revisions a dropped value could not be found again.
-func TestChillScored(t *testing.T) {
+// TestOffloadScored: without revisions a dropped value could not be found again.
+func TestOffloadScored(t *testing.T) {
 	w := newWorld(false)
 	w.add(Make(Scored), &model{layout: Scored})
 	w.put(0, &Entry{Major: 1, Name: []byte("n"), Value: make([]byte, ColdMin)})
-	if next, left := w.f.Chill(w.roots[0], 0, 5, 1); next != 0 || left != 5 {
+	if next, left := w.f.Offload(w.roots[0], 0, 5, 1); next != 0 || left != 5 {
 		t.Errorf("Chill = %d, %d", next, left)
 	}
 	if wrong := w.models[0].differs(w.f, *w.roots[0]) + w.finish(); wrong != "" {

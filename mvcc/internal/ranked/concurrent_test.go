@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestReadersBesideClones lets readers and goroutines that clone work at the same time, in turns with one writer.
-func TestReadersBesideClones(t *testing.T) {
+// TestConcurrentReadersAndClones runs readers and goroutines that clone at the same time, alternating with one writer.
+func TestConcurrentReadersAndClones(t *testing.T) {
 	w := newWorld(true)
 	sizes := []int{1, 10, 500, 5000}
 	for range sizes {
@@ -25,11 +25,11 @@ func TestReadersBesideClones(t *testing.T) {
 		}
 	}
 	for round := range 4 {
-		const side = 4
+		const meta = 4
 		var wg sync.WaitGroup
-		wrong := make([]string, side)
-		clones := make([][]Root, side)
-		for reader := range side {
+		wrong := make([]string, meta)
+		clones := make([][]Root, meta)
+		for reader := range meta {
 			wg.Go(func() {
 				for i := range sizes {
 					for range 5 {
@@ -44,7 +44,7 @@ func TestReadersBesideClones(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		for reader := range side {
+		for reader := range meta {
 			if wrong[reader] != "" {
 				t.Fatal(wrong[reader])
 			}

@@ -10,9 +10,9 @@ import (
 func (f *Forest) CopyFrom(from *Forest, r Root) Root {
 	f.grown = 0
 	switch {
-	case r.many:
+	case r.hasNodes:
 		top := f.copyNode(from, from.root(r), r.layout)
-		r.at = f.takeRow(row{top, f.grown})
+		r.at = f.allocRow(row{top, f.grown})
 	case r.at != 0:
 		r.at = f.copyLeaf(from, r.at, r.layout)
 	}
@@ -20,11 +20,11 @@ func (f *Forest) CopyFrom(from *Forest, r Root) Root {
 }
 
 func (f *Forest) copyNode(from *Forest, n *node, l Layout) *node {
-	c := f.newNode(n.kids == nil)
+	c := f.newNode(n.children == nil)
 	c.n, c.total, c.count, c.major = n.n, n.total, n.count, n.major
 	for i := range n.n {
-		if n.kids != nil {
-			c.kids[i] = f.copyNode(from, n.kids[i], l)
+		if n.children != nil {
+			c.children[i] = f.copyNode(from, n.children[i], l)
 		} else {
 			c.leaf[i] = f.copyLeaf(from, n.leaf[i], l)
 		}
@@ -33,11 +33,11 @@ func (f *Forest) copyNode(from *Forest, n *node, l Layout) *node {
 }
 
 func (f *Forest) copyLeaf(from *Forest, ref uint32, l Layout) uint32 {
-	const behindRefs = 4 // the other forest's writer may be counting them
+	const afterRefs = 4 // the other forest's writer may be counting them
 	b := from.leaf(ref)
 	to, mine := f.slot(b.used())
-	copy(mine[behindRefs:], b[behindRefs:b.used()])
-	f.sized(mine)
+	copy(mine[afterRefs:], b[afterRefs:b.used()])
+	f.storeSize(mine)
 	mine.setRefs(1)
 	for off := l.head(); mine.blobs() && off < mine.used(); _, off = span(mine, off) {
 		f.copyBlobs(from, mine, l, off)
@@ -50,7 +50,7 @@ func (f *Forest) copyBlobs(from *Forest, b leaf, l Layout, off int) {
 	own := func(at int, ref slab.Ref, n int) {
 		binary.LittleEndian.PutUint64(b[at:], uint64(f.addBlob(from.blob(ref, n))))
 	}
-	out := b.outsideOf(l, off)
+	out := b.blobsOf(l, off)
 	at, _ := span(b, off)
 	_, at = b.majorAt(l, at, 0)
 	_, at = b.nameAt(l, at)

@@ -13,7 +13,7 @@ func TestCopyFrom(t *testing.T) {
 	text := func() []byte {
 		return bytes.Repeat([]byte{byte(rng.Uint32())}, []int{0, 5, 70, inlineMax + 1}[rng.IntN(4)])
 	}
-	for _, l := range []Layout{Hashed, Scored, Placed} {
+	for _, l := range []Layout{Hashed, Scored, Positional} {
 		for _, n := range []int{0, 1, 30, 3000} {
 			from, to, m, r := newWorld(false), newWorld(false), &model{layout: l}, Make(l)
 			for range n {
@@ -21,7 +21,7 @@ func TestCopyFrom(t *testing.T) {
 				m.put(e)
 				from.f.Put(&r, &e)
 			}
-			from.f.Chill(&r, 0, 1000, 50)
+			from.f.Offload(&r, 0, 1000, 50)
 			from.add(r, m)
 			from.add(from.f.Clone(r), m)
 			from.add(from.f.CopyFrom(from.f, r), m)

@@ -2,10 +2,10 @@ package ranked
 
 import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
-// Delete removes the entry at a place; false if there is none.
+// Delete removes the entry at a position, and reports whether there was one.
 func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
 	var at Spot
-	at.lead(f, *r, major, name)
+	at.findLeaf(f, *r, major, name)
 	if at.leaf == 0 {
 		return false
 	}
@@ -16,22 +16,22 @@ func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
 	return true
 }
 
-// cut removes an entry from a leaf that is owned, and returns the leaf, or 0 when it was the last.
-func (f *Forest) cut(ref uint32, l Layout, s spot) uint32 {
+// removeEntry removes an entry from an unshared leaf. It returns the leaf, or 0 if that was its last entry.
+func (f *Forest) removeEntry(ref uint32, l Layout, s spot) uint32 {
 	b := f.leaf(ref)
 	if b.count() == 1 {
 		f.dropLeaf(ref, l)
 		return 0
 	}
 	if b.blobs() {
-		f.dropOutside(b.outsideOf(l, s.off))
+		f.dropBlobs(b.blobsOf(l, s.off))
 	}
 	_, end := span(b, s.off)
 	b.setCount(b.count() - 1)
 	return f.splice(ref, s.off, end-s.off, s.prev, nil)
 }
 
-func (f *Forest) dropOutside(out outside) {
+func (f *Forest) dropBlobs(out entryBlobs) {
 	if out.name != 0 {
 		f.dropBlob(out.name, out.nameLen)
 	}
@@ -47,14 +47,14 @@ func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 	var e Entry
 	for taken < n && r.at != 0 {
 		ref := r.at
-		if r.many {
+		if r.hasNodes {
 			ref = f.root(*r).leftmost(0)
 		}
 		k := min(f.leaf(ref).count(), n-taken)
 		if fn != nil {
 			off := r.layout.head()
 			for range k {
-				off = f.open(f.leaf(ref), r.layout, off, &e)
+				off = f.unpack(f.leaf(ref), r.layout, off, &e)
 				fn(&e)
 			}
 		}
@@ -64,21 +64,21 @@ func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 	return taken
 }
 
-// takeLeaf removes so many entries from the first leaf.
+// takeLeaf removes k entries from the first leaf.
 func (f *Forest) takeLeaf(r *Root, k int) {
 	f.grown = 0
-	if !r.many {
-		r.at = f.behead(r.at, r.layout, k)
+	if !r.hasNodes {
+		r.at = f.removePrefix(r.at, r.layout, k)
 		return
 	}
 	var p path
 	p.rank(f.root(*r), 0)
 	p.own(f)
-	f.shrunk(r, &p, f.behead(p.leaf(), r.layout, k))
+	f.rebalance(r, &p, f.removePrefix(p.leaf(), r.layout, k))
 }
 
-// behead removes the first k entries of a leaf, and returns the leaf, or 0 if it is empty then.
-func (f *Forest) behead(ref uint32, l Layout, k int) uint32 {
+// removePrefix removes the first k entries of a leaf, and returns the leaf, or 0 if it is empty then.
+func (f *Forest) removePrefix(ref uint32, l Layout, k int) uint32 {
 	if f.leaf(ref).count() == k {
 		f.dropLeaf(ref, l)
 		return 0
@@ -93,15 +93,14 @@ func (f *Forest) behead(ref uint32, l Layout, k int) uint32 {
 	return f.splice(ref, l.head(), end-l.head(), 0, nil)
 }
 
-// shrunk puts a changed leaf back at the end of its path; 0 means that it is gone. Then it repairs the nodes above: empty ones are removed, and small
-// ones are merged with a neighbour.
-func (f *Forest) shrunk(r *Root, p *path, ref uint32) {
+// rebalance puts a changed leaf back at the end of its path; 0 means that the leaf is gone. Then it repairs the nodes above: empty ones are removed, and small ones are merged with a neighbour.
+func (f *Forest) rebalance(r *Root, p *path, ref uint32) {
 	d := p.depth - 1
 	n, slot := p.nodes[d], p.slots[d]
 	if ref == 0 {
 		n.remove(slot)
 	} else {
-		n.set(slot, f.leafKid(ref, r.layout))
+		n.set(slot, f.leafChild(ref, r.layout))
 		if f.leaf(ref).used() < leafMin && n.n > 1 {
 			f.joinLeaf(n, slot, r.layout)
 		}
@@ -114,7 +113,7 @@ func (f *Forest) shrunk(r *Root, p *path, ref uint32) {
 			n.remove(slot)
 			continue
 		}
-		n.set(slot, nodeKid(below))
+		n.set(slot, nodeChild(below))
 		if below.n < fanMin && n.n > 1 {
 			f.joinNode(n, slot)
 		}
@@ -133,41 +132,41 @@ func (f *Forest) joinLeaf(n *node, slot int, l Layout) {
 	n.leaf[slot], n.leaf[slot+1] = f.ownLeaf(n.leaf[slot], l), f.ownLeaf(n.leaf[slot+1], l)
 	if merged := f.merge(n.leaf[slot], n.leaf[slot+1], l); merged != 0 {
 		n.remove(slot + 1)
-		n.set(slot, f.leafKid(merged, l))
+		n.set(slot, f.leafChild(merged, l))
 	}
 }
 
 // joinNode is joinLeaf for a child that is a node.
 func (f *Forest) joinNode(n *node, slot int) {
-	if slot+1 == int(n.n) || slot > 0 && n.kids[slot-1].n < n.kids[slot+1].n {
+	if slot+1 == int(n.n) || slot > 0 && n.children[slot-1].n < n.children[slot+1].n {
 		slot--
 	}
-	if n.kids[slot].n+n.kids[slot+1].n > fanMerge {
+	if n.children[slot].n+n.children[slot+1].n > fanMerge {
 		return
 	}
-	left, right := f.own(n.kids[slot]), f.own(n.kids[slot+1])
+	left, right := f.own(n.children[slot]), f.own(n.children[slot+1])
 	left.move(right, 0)
 	f.freeNode(right)
 	n.remove(slot + 1)
-	n.set(slot, nodeKid(left))
+	n.set(slot, nodeChild(left))
 }
 
 // simplify lowers the top of a tree: a single node or leaf takes the place of the node above it. A leaf that is nearly full keeps its node, since
 // the next entry would need it again.
 func (f *Forest) simplify(r *Root, top *node) {
-	for top.kids != nil && top.n == 1 {
+	for top.children != nil && top.n == 1 {
 		f.freeNode(top)
-		top = f.own(top.kids[0])
+		top = f.own(top.children[0])
 	}
-	if top.n > 1 || top.n == 1 && (top.kids != nil || f.leaf(top.leaf[0]).used() > mergeMax) {
+	if top.n > 1 || top.n == 1 && (top.children != nil || f.leaf(top.leaf[0]).used() > mergeMax) {
 		f.setRoot(*r, top)
 		return
 	}
-	f.giveRow(r.at)
+	f.freeRow(r.at)
 	f.freeNode(top)
-	r.at, r.many = 0, false
+	r.at, r.hasNodes = 0, false
 	if top.n == 1 {
-		r.at = f.trim(top.leaf[0])
+		r.at = f.shrinkToFit(top.leaf[0])
 	}
 }
 
@@ -179,7 +178,7 @@ func (f *Forest) ownLeaf(ref uint32, l Layout) uint32 {
 	}
 	to, mine := f.slot(b.used())
 	copy(mine, b[:b.used()])
-	f.sized(mine)
+	f.storeSize(mine)
 	mine.setRefs(1)
 	mine.eachBlob(l, f.shareBlob)
 	f.dropLeaf(ref, l)

@@ -21,18 +21,18 @@ func (f *Forest) End(r Root, last bool) (e Entry, ok bool) {
 	if last {
 		off = b.last()
 	}
-	f.open(b, r.layout, off, &e)
+	f.unpack(b, r.layout, off, &e)
 	return e, true
 }
 
 // edge returns the first leaf of a tree, or the last; 0 when it is empty.
 func (f *Forest) edge(r Root, last bool) uint32 {
-	if !r.many {
+	if !r.hasNodes {
 		return r.at
 	}
 	n := f.root(r)
-	for n.kids != nil {
-		n = n.kids[n.end(last)]
+	for n.children != nil {
+		n = n.children[n.end(last)]
 	}
 	return n.leaf[n.end(last)]
 }
@@ -45,23 +45,23 @@ func (n *node) end(last bool) int {
 	return 0
 }
 
-// edge leads to the first leaf, or the last, and makes the nodes on the way writable.
+// edge descends to the first or the last leaf, and makes the nodes on the way writable.
 func (p *path) edge(f *Forest, n *node, last bool) {
 	for n = f.own(n); ; {
 		slot := n.end(last)
 		p.push(n, slot)
-		if n.kids == nil {
+		if n.children == nil {
 			return
 		}
-		below := f.own(n.kids[slot])
-		n.kids[slot] = below
+		below := f.own(n.children[slot])
+		n.children[slot] = below
 		n = below
 	}
 }
 
-// Push is Put for an entry whose place is in front of all others, or behind them if last.
+// Push is Put for an entry that goes before all others, or after them if last is true.
 func (f *Forest) Push(r *Root, last bool, e *Entry) {
-	if !r.many {
+	if !r.hasNodes {
 		f.pushBare(r, last, e)
 		return
 	}
@@ -76,19 +76,19 @@ func (f *Forest) Push(r *Root, last bool, e *Entry) {
 	top = p.nodes[0]
 	if right == 0 {
 		p.nodes[p.depth-1].leaf[p.slots[p.depth-1]] = left
-		p.tally(1)
+		p.addCount(1)
 		if !last {
-			p.begin(e.Major)
+			p.setFirstMajor(e.Major)
 		}
 	} else {
-		p.nodes[p.depth-1].set(p.slots[p.depth-1], f.leafKid(left, r.layout))
-		top = f.hang(&p, f.leafKid(right, r.layout))
+		p.nodes[p.depth-1].set(p.slots[p.depth-1], f.leafChild(left, r.layout))
+		top = f.attach(&p, f.leafChild(right, r.layout))
 	}
 	f.setRoot(*r, top)
 }
 
-// tally changes the number of entries below each node of the path.
-func (p *path) tally(more int) {
+// addCount changes the number of entries below each node of the path.
+func (p *path) addCount(more int) {
 	for d := range p.depth {
 		n := p.nodes[d]
 		n.total += uint32(more)
@@ -96,8 +96,8 @@ func (p *path) tally(more int) {
 	}
 }
 
-// begin notes the major of the tree's first entry in the nodes of the path that leads to it.
-func (p *path) begin(major uint64) {
+// setFirstMajor stores the major of the tree's first entry in the nodes of the path that leads to it.
+func (p *path) setFirstMajor(major uint64) {
 	for d := range p.depth {
 		p.nodes[d].major[0] = major
 	}
@@ -113,28 +113,26 @@ func (f *Forest) pushBare(r *Root, last bool, e *Entry) {
 	left, right := f.pushLeaf(f.ownLeaf(r.at, l), l, last, e, 0)
 	r.at = left
 	if right != 0 {
-		f.sprout(r, left, right)
+		f.makeRootNode(r, left, right)
 	}
 }
 
-// pushLeaf adds an entry at an end of a leaf that is owned. If there is no room, the entry gets a leaf of its own, and left and right are the two
-// leaves in order. A leaf that moves gets a slot of at least room bytes: the leaf at the end of a large tree will be filled, and should not move for
-// each entry.
-func (f *Forest) pushLeaf(ref uint32, l Layout, last bool, e *Entry, room int) (left, right uint32) {
+// pushLeaf adds an entry at one end of an unshared leaf. If it does not fit, the entry gets its own leaf, and left and right are the two leaves in order. A leaf that moves gets a slot of at least capacity bytes: the leaf at the end of a large tree will fill up, and should not move for each entry.
+func (f *Forest) pushLeaf(ref uint32, l Layout, last bool, e *Entry, capacity int) (left, right uint32) {
 	b := f.leaf(ref)
-	out := f.addOutside(e, outside{})
+	out := f.addBlobs(e, entryBlobs{})
 	entry := f.pack(l, b.base(l), e, out)
 	used := b.used()
 	if used+len(entry) > leafMax {
 		from := baseOf(l, e)
 		fresh := f.build(l, from, f.pack(l, from, e, out), out.flags(e))
-		if ref = f.trim(ref); last {
+		if ref = f.shrinkToFit(ref); last {
 			return ref, fresh
 		}
 		return fresh, ref
 	}
 	if used+len(entry) > len(b) {
-		ref = f.resize(ref, max(room, used+len(entry)))
+		ref = f.resize(ref, max(capacity, used+len(entry)))
 		b = f.leaf(ref)
 	}
 	if last {
@@ -151,19 +149,19 @@ func (f *Forest) pushLeaf(ref uint32, l Layout, last bool, e *Entry, room int) (
 	return ref, 0
 }
 
-// resize moves a leaf that is owned to a slot of another size.
+// resize moves an unshared leaf to a slot of another size.
 func (f *Forest) resize(ref uint32, size int) uint32 {
 	b := f.leaf(ref)
 	to, other := f.slot(size)
 	copy(other, b[:b.used()])
-	f.sized(other)
+	f.storeSize(other)
 	f.grown -= int64(len(b))
 	f.free(ref, b)
 	return to
 }
 
-// trim gives back the spare room of a leaf that used to be at an end of the tree. A leaf that clones share stays as it is.
-func (f *Forest) trim(ref uint32) uint32 {
+// shrinkToFit frees the spare capacity of a leaf that used to be at an end of the tree. A leaf that clones share stays as it is.
+func (f *Forest) shrinkToFit(ref uint32) uint32 {
 	if b := f.leaf(ref); slab.Size(b.used()) < len(b) && !b.shared() {
 		return f.resize(ref, b.used())
 	}
@@ -173,9 +171,9 @@ func (f *Forest) trim(ref uint32) uint32 {
 // Pop removes the first entry, or the last; the tree must not be empty.
 func (f *Forest) Pop(r *Root, last bool) {
 	l := r.layout
-	if !r.many {
+	if !r.hasNodes {
 		ref := f.ownLeaf(r.at, l)
-		r.at = f.cut(ref, l, f.leaf(ref).endSpot(l, last))
+		r.at = f.removeEntry(ref, l, f.leaf(ref).endSpot(l, last))
 		return
 	}
 	f.grown = 0
@@ -184,18 +182,18 @@ func (f *Forest) Pop(r *Root, last bool) {
 	ref := f.ownLeaf(p.leaf(), l)
 	bottom := p.nodes[p.depth-1]
 	if f.leaf(ref).count() == 1 || p.depth == 1 && bottom.n <= 2 {
-		f.shrunk(r, &p, f.popLeaf(ref, l, last))
+		f.rebalance(r, &p, f.popLeaf(ref, l, last))
 		if ref = f.edge(*r, last); ref != 0 {
-			f.leaf(ref).warm() // of a leaf that the next pops read
+			f.leaf(ref).prefetch() // the next pops will read this leaf
 		}
 		return
 	}
 	// A nearly empty leaf is not merged with its neighbour, since the next pops will empty it.
 	f.popLeaf(ref, l, last)
 	bottom.leaf[p.slots[p.depth-1]] = ref
-	p.tally(-1)
+	p.addCount(-1)
 	if !last {
-		p.begin(f.leaf(ref).first(l))
+		p.setFirstMajor(f.leaf(ref).first(l))
 	}
 	f.setRoot(*r, p.nodes[0])
 }
@@ -210,15 +208,15 @@ func (b leaf) endSpot(l Layout, last bool) spot {
 	return s
 }
 
-// popLeaf is cut for the entry at an end. The leaf keeps its slot, since the next entry may go there.
+// popLeaf is removeEntry for the first or last entry. The leaf keeps its slot, since the next entry may go there.
 func (f *Forest) popLeaf(ref uint32, l Layout, last bool) uint32 {
 	b := f.leaf(ref)
 	s := b.endSpot(l, last)
 	if b.count() == 1 {
-		return f.cut(ref, l, s)
+		return f.removeEntry(ref, l, s)
 	}
 	if b.blobs() {
-		f.dropOutside(b.outsideOf(l, s.off))
+		f.dropBlobs(b.blobsOf(l, s.off))
 	}
 	used := b.used()
 	_, end := span(b, s.off)

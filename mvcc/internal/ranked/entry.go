@@ -10,15 +10,15 @@ import (
 // An entry is packed as
 //
 //	length  1 or 2 bytes: of all that follows
-//	major   Hashed 5 bytes, Scored 8, Placed varint: distance from the leaf's base
+//	major   Hashed 5 bytes, Scored 8, Positional varint: distance from the leaf's base
 //	tag     uvarint: length of the name, above three flags
 //	main    varint: distance from the leaf's base          (not Scored)
 //	sub     uvarint                                        (if flagged)
 //	due     varint: the deadline                           (if flagged)
-//	name    the bytes, or 8 bytes of reference if longer than inlineMax
-//	value   the rest or, if flagged, 8 bytes of reference and a uvarint of length; of a cold one the length alone
+//	name    the bytes, or an 8-byte reference if longer than inlineMax
+//	value   the rest or, if flagged, an 8-byte reference and a uvarint length; if cold, only the length
 //
-// A field written at the revision of its leaf's first, with a name and value of ten bytes each, takes 28 bytes.
+// A field with a name and a value of ten bytes each, written at the same revision as the first entry of its leaf, takes 28 bytes.
 const (
 	hasDeadline = 1 << iota
 	hasSub
@@ -33,17 +33,17 @@ const (
 	hashBits = 40 // of a major in layout Hashed
 )
 
-// base holds the numbers from which the entries of a leaf count.
+// base holds the numbers to which the entries of a leaf are relative.
 type base struct{ main, major uint64 }
 
-// outside names the blobs of an entry; 0 stands for a string in the leaf.
-type outside struct {
+// entryBlobs names the blobs of an entry; 0 stands for a string in the leaf.
+type entryBlobs struct {
 	name, value       slab.Ref
 	nameLen, valueLen int
 }
 
-// pack returns an entry as it lies in a leaf, good until the next pack.
-func (f *Forest) pack(l Layout, from base, e *Entry, out outside) []byte {
+// pack returns an entry as it is stored in a leaf. The result is valid until the next call.
+func (f *Forest) pack(l Layout, from base, e *Entry, out entryBlobs) []byte {
 	b := append(f.entry[:0], 0, 0)
 	switch m := e.Major; l {
 	case Hashed:
@@ -53,7 +53,7 @@ func (f *Forest) pack(l Layout, from base, e *Entry, out outside) []byte {
 		b = append(b, byte(m), byte(m>>8), byte(m>>16), byte(m>>24), byte(m>>32))
 	case Scored:
 		b = binary.LittleEndian.AppendUint64(b, m)
-	case Placed:
+	case Positional:
 		b = binary.AppendVarint(b, int64(m-from.major))
 	default:
 		panic(fmt.Sprintf("ranked: a tree of no layout, %d", l))
@@ -114,7 +114,7 @@ func seal(b []byte) []byte {
 	return b
 }
 
-// span returns where the entry at off continues behind its length, and where it ends.
+// span returns where the body of the entry at off begins, after its length, and where it ends.
 func span(b []byte, off int) (body, end int) {
 	n := int(b[off])
 	if n <= shortMax {
@@ -157,7 +157,7 @@ func (b leaf) majorAt(l Layout, p int, from uint64) (uint64, int) {
 	return from + unzig(x), p
 }
 
-// nameAt returns the place of an entry's name and the tag in front of it. p is the offset of the tag.
+// nameAt returns an entry's tag and the offset of its name. p is the offset of the tag.
 func (b leaf) nameAt(l Layout, p int) (tag uint64, name int) {
 	tag, p = uvarint(b, p)
 	if l != Scored {
@@ -184,11 +184,11 @@ func (f *Forest) name(b leaf, l Layout, p int) []byte {
 
 func (b leaf) ref(p int) slab.Ref { return slab.Ref(binary.LittleEndian.Uint64(b[p:])) }
 
-// open unpacks the entry at off into e, which must be zero or of the same layout, and returns where it ends.
-func (f *Forest) open(b leaf, l Layout, off int, e *Entry) int {
+// unpack unpacks the entry at off into e, which must be zero or of the same layout, and returns where it ends.
+func (f *Forest) unpack(b leaf, l Layout, off int, e *Entry) int {
 	p, end := span(b, off)
 	var from uint64
-	if l == Placed {
+	if l == Positional {
 		from = b.baseMajor()
 	}
 	e.Major, p = b.majorAt(l, p, from)
@@ -229,8 +229,8 @@ func (f *Forest) open(b leaf, l Layout, off int, e *Entry) int {
 	return end
 }
 
-// outsideOf finds the blobs of the entry at off.
-func (b leaf) outsideOf(l Layout, off int) (out outside) {
+// blobsOf finds the blobs of the entry at off.
+func (b leaf) blobsOf(l Layout, off int) (out entryBlobs) {
 	p, end := span(b, off)
 	_, p = b.majorAt(l, p, 0)
 	tag, p := b.nameAt(l, p)

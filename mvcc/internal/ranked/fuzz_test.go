@@ -68,7 +68,7 @@ func (w *world) fuzz(what, which, major, size byte) string {
 		i := int(size) % len(w.roots)
 		return w.models[i].looks(w.f, *w.roots[i], e.Major, e.Name, int(which)-1)
 	case 9:
-		w.f.Chill(w.roots[0], int(which), int(major), uint64(size)<<(which%60))
+		w.f.Offload(w.roots[0], int(which), int(major), uint64(size)<<(which%60))
 	case 10:
 		if len(w.roots) < 4 {
 			return w.split(0, int(which), major%2 == 0)

@@ -9,27 +9,27 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// A leaf is one slot: a head, and entries in their order without gaps.
+// A leaf is one slot: a header, followed by the entries in order without gaps.
 //
 //	0  references, atomic
 //	4  entries
-//	6  bytes in use, head included
-//	8  where the last entry begins, so that appending need not look for it
-//	10 bytes of the slot, a multiple of 8, and flags
+//	6  bytes in use, including the header
+//	8  offset of the last entry, so that appending need not search for it
+//	10 size of the slot, a multiple of 8, and flags
 //	12 base of Main   (not Scored)
-//	20 base of Major  (Placed only)
+//	20 base of Major  (Positional only)
 type leaf []byte
 
 const (
 	leafMax  = 1024        // bytes in use; a leaf that would have more is split. See halve for the exception
-	leafMin  = leafMax / 4 // with less it looks for a neighbour to merge with
+	leafMin  = leafMax / 4 // a smaller leaf is merged with a neighbour if possible
 	mergeMax = leafMax * 3 / 4
 
 	headCommon = 12
 
-	hasBlobs  = 1 << 0 // some entry may have blobs
-	hasWarm   = 1 << 1 // some entry may have a value for Chill to drop
-	leafFlags = hasBlobs | hasWarm
+	hasBlobs       = 1 << 0 // some entry may have blobs
+	hasOffloadable = 1 << 1 // some entry may have a value for Offload to drop
+	leafFlags      = hasBlobs | hasOffloadable
 
 	cacheLine = 64
 )
@@ -47,22 +47,22 @@ func (l Layout) head() int {
 
 func (b leaf) refs() *uint32 { return (*uint32)(unsafe.Pointer(unsafe.SliceData(b))) }
 
-func (b leaf) count() int     { return int(binary.LittleEndian.Uint16(b[4:])) }
-func (b leaf) setCount(n int) { binary.LittleEndian.PutUint16(b[4:], uint16(n)) }
-func (b leaf) used() int      { return int(binary.LittleEndian.Uint16(b[6:])) }
-func (b leaf) setUsed(n int)  { binary.LittleEndian.PutUint16(b[6:], uint16(n)) }
-func (b leaf) last() int      { return int(binary.LittleEndian.Uint16(b[8:])) }
-func (b leaf) setLast(n int)  { binary.LittleEndian.PutUint16(b[8:], uint16(n)) }
-func (b leaf) flags() byte    { return b[10] & leafFlags }
-func (b leaf) blobs() bool    { return b[10]&hasBlobs != 0 }
-func (b leaf) warmer() bool   { return b[10]&hasWarm != 0 }
+func (b leaf) count() int        { return int(binary.LittleEndian.Uint16(b[4:])) }
+func (b leaf) setCount(n int)    { binary.LittleEndian.PutUint16(b[4:], uint16(n)) }
+func (b leaf) used() int         { return int(binary.LittleEndian.Uint16(b[6:])) }
+func (b leaf) setUsed(n int)     { binary.LittleEndian.PutUint16(b[6:], uint16(n)) }
+func (b leaf) last() int         { return int(binary.LittleEndian.Uint16(b[8:])) }
+func (b leaf) setLast(n int)     { binary.LittleEndian.PutUint16(b[8:], uint16(n)) }
+func (b leaf) flags() byte       { return b[10] & leafFlags }
+func (b leaf) blobs() bool       { return b[10]&hasBlobs != 0 }
+func (b leaf) offloadable() bool { return b[10]&hasOffloadable != 0 }
 
-// sized writes down how large the slot of a new leaf is, beside its flags.
-func (f *Forest) sized(b leaf) {
+// storeSize stores the slot size of a new leaf, next to its flags.
+func (f *Forest) storeSize(b leaf) {
 	flags := b.flags()
 	binary.LittleEndian.PutUint16(b[10:], uint16(len(b))|uint16(flags))
-	if flags&hasWarm != 0 {
-		f.warm += int64(len(b))
+	if flags&hasOffloadable != 0 {
+		f.offloadable += int64(len(b))
 	}
 }
 
@@ -75,16 +75,16 @@ func (f *Forest) mark(b leaf, flags byte) {
 }
 
 func (f *Forest) addFlags(b leaf, flags byte) {
-	if flags&hasWarm != 0 {
-		f.warm += int64(len(b))
+	if flags&hasOffloadable != 0 {
+		f.offloadable += int64(len(b))
 	}
 	b[10] |= flags
 }
 
 // free gives the slot of a leaf back.
 func (f *Forest) free(ref uint32, b leaf) {
-	if b.warmer() {
-		f.warm -= int64(len(b))
+	if b.offloadable() {
+		f.offloadable -= int64(len(b))
 	}
 	f.leaves.Free(slab.Ref(ref))
 }
@@ -96,7 +96,7 @@ func (b leaf) base(l Layout) (from base) {
 	if l != Scored {
 		from.main = b.baseMain()
 	}
-	if l == Placed {
+	if l == Positional {
 		from.major = b.baseMajor()
 	}
 	return from
@@ -122,12 +122,12 @@ func (f *Forest) build(l Layout, from base, entries []byte, flags byte) uint32 {
 	ref, b := f.slot(head + len(entries))
 	atomic.StoreUint32(b.refs(), 1)
 	b[10] = flags
-	f.sized(b)
+	f.storeSize(b)
 	b.setUsed(head + len(entries))
 	if l != Scored {
 		binary.LittleEndian.PutUint64(b[12:], from.main)
 	}
-	if l == Placed {
+	if l == Positional {
 		binary.LittleEndian.PutUint64(b[20:], from.major)
 	}
 	copy(b[head:], entries)
@@ -141,21 +141,21 @@ func (f *Forest) build(l Layout, from base, entries []byte, flags byte) uint32 {
 	return ref
 }
 
-// spot is a place in a leaf.
+// spot is a position in a leaf.
 type spot struct {
-	off   int // of the entry there, or of the next
-	prev  int // of the one in front, if any
-	rank  int // entries in front
+	off   int // offset of the entry there, or of the next one
+	prev  int // offset of the previous entry, if any
+	rank  int // number of entries before it
 	found bool
 }
 
-// seek looks for a place.
+// seek looks for a position.
 func (f *Forest) seek(b leaf, l Layout, major uint64, name []byte) (s spot) {
 	used := b.used()
 	b = b[:used:len(b)]
-	b.warm()
+	b.prefetch()
 	var from uint64
-	if l == Placed {
+	if l == Positional {
 		from = b.baseMajor()
 	}
 	for s.off = l.head(); s.off < used; s.rank++ {
@@ -175,7 +175,7 @@ func (f *Forest) seek(b leaf, l Layout, major uint64, name []byte) (s spot) {
 	return s
 }
 
-// seekLast is seek for a place that is probably at the end.
+// seekLast is seek for a position that is probably at the end.
 func (f *Forest) seekLast(b leaf, l Layout, major uint64, name []byte) spot {
 	off := b.last()
 	switch c := f.compare(b, l, off, major, name); {
@@ -187,7 +187,7 @@ func (f *Forest) seekLast(b leaf, l Layout, major uint64, name []byte) spot {
 	return f.seek(b, l, major, name)
 }
 
-// compare returns the order of the entry at off and a place.
+// compare compares the entry at off with a position.
 func (f *Forest) compare(b leaf, l Layout, off int, major uint64, name []byte) int {
 	p, _ := span(b, off)
 	m, p := b.majorAt(l, p, b.base(l).major)
@@ -215,30 +215,29 @@ func (b leaf) skip(off, n int) int {
 	return off
 }
 
-// splice replaces a number of bytes at off by an entry. The leaf must be owned. It moves if its slot is too small, or far too large. If the new entry
-// is the last one, prev is the offset of the entry in front. The caller updates the number of entries.
-func (f *Forest) splice(ref uint32, off, gone, prev int, entry []byte) uint32 {
+// splice replaces a number of bytes at off with an entry. The leaf must be unshared. It moves if its slot is too small, or far too large. If the last entry is removed, prev is the offset of the entry before it. The caller updates the number of entries.
+func (f *Forest) splice(ref uint32, off, removed, prev int, entry []byte) uint32 {
 	b := f.leaf(ref)
 	used, last := b.used(), b.last()
-	after := used - gone + len(entry)
+	after := used - removed + len(entry)
 	switch {
 	case off == used:
 		last = off
-	case off < last || gone == 0:
-		last += len(entry) - gone
+	case off < last || removed == 0:
+		last += len(entry) - removed
 	case len(entry) == 0:
 		last = prev
 	}
 	if after > len(b) || after <= len(b)/2 && slab.Size(after) < len(b) {
 		to, wide := f.slot(after)
 		copy(wide, b[:off])
-		copy(wide[off+len(entry):], b[off+gone:used])
-		f.sized(wide)
+		copy(wide[off+len(entry):], b[off+removed:used])
+		f.storeSize(wide)
 		f.grown -= int64(len(b))
 		f.free(ref, b)
 		ref, b = to, wide
-	} else if len(entry) != gone {
-		copy(b[off+len(entry):], b[off+gone:used])
+	} else if len(entry) != removed {
+		copy(b[off+len(entry):], b[off+removed:used])
 	}
 	copy(b[off:], entry)
 	b.setUsed(after)
@@ -248,12 +247,12 @@ func (f *Forest) splice(ref uint32, off, gone, prev int, entry []byte) uint32 {
 
 // halve is splice for a leaf that becomes too full. It splits the leaf where the larger half is smallest. A half is hardly ever larger than leafMax,
 // since an entry takes at most half of that.
-func (f *Forest) halve(ref uint32, l Layout, off, gone int, entry []byte, flags byte) (left, right uint32) {
+func (f *Forest) halve(ref uint32, l Layout, off, removed int, entry []byte, flags byte) (left, right uint32) {
 	b := f.leaf(ref)
-	all := append(f.wide[:0], b[l.head():off]...)
+	all := append(f.scratch[:0], b[l.head():off]...)
 	all = append(all, entry...)
-	all = append(all, b[off+gone:b.used()]...)
-	f.wide = all
+	all = append(all, b[off+removed:b.used()]...)
+	f.scratch = all
 	at := 0
 	for {
 		_, end := span(all, at)
@@ -270,16 +269,16 @@ func (f *Forest) halve(ref uint32, l Layout, off, gone int, entry []byte, flags 
 	return left, right
 }
 
-// merge makes one leaf of two neighbours that are owned. It returns 0 if that would be too full.
+// merge combines two unshared neighbours into one leaf. It returns 0 if that would be too full.
 func (f *Forest) merge(left, right uint32, l Layout) uint32 {
 	a, b := f.leaf(left), f.leaf(right)
 	if a.used()+b.used()-l.head() > mergeMax {
 		return 0
 	}
 	from := a.base(l)
-	all := append(f.wide[:0], a[l.head():a.used()]...)
+	all := append(f.scratch[:0], a[l.head():a.used()]...)
 	all = f.rebase(all, b, l, from)
-	f.wide = all
+	f.scratch = all
 	if l.head()+len(all) > leafMax {
 		return 0
 	}
@@ -290,11 +289,10 @@ func (f *Forest) merge(left, right uint32, l Layout) uint32 {
 	return merged
 }
 
-// warm reads one byte of every cache line. A walk over the entries finds each one from the one before, and would wait for each line in turn. These
-// reads wait for all lines at once.
+// prefetch reads one byte of every cache line. A walk finds each entry from the previous one, and would wait for the cache lines one by one. These reads fetch all of them at once.
 //
 //go:noinline
-func (b leaf) warm() (x byte) {
+func (b leaf) prefetch() (x byte) {
 	for i := cacheLine; i < len(b); i += cacheLine {
 		x |= b[i]
 	}

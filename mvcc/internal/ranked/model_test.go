@@ -133,7 +133,7 @@ func (w *world) release(i int) {
 		w.f.Release(w.roots[i])
 	} else {
 		w.f.Discard(w.roots[i])
-		for len(w.f.litter) > 0 {
+		for len(w.f.garbage) > 0 {
 			w.f.Sweep(1 + i%3)
 		}
 	}

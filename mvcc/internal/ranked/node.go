@@ -9,38 +9,38 @@ import (
 
 const (
 	fan      = 62      // children of a node, which takes 1 KiB with them
-	fanMin   = fan / 4 // with less it looks for a neighbour to merge with
+	fanMin   = fan / 4 // a node with fewer is merged with a neighbour if possible
 	fanMerge = fan * 3 / 4
-	depthMax = 12 // nodes above a leaf; full ones need six for as many leaves as 32 bits name
+	depthMax = 12 // nodes above a leaf; full nodes need six levels for 2^32 leaves
 )
 
 // node has leaves or other nodes below it, at least one.
 type node struct {
-	kids  *[fan]*node // nil if the kids are leaves. The only pointer comes first, where the collector stops looking
-	refs  int32       // from nodes and from roots, atomic
-	n     int32       // kids
-	total uint32      // entries below: the sum of count
-	leaf  [fan]uint32
-	count [fan]uint32 // entries below each kid
-	major [fan]uint64 // of the first entry below each child; noMajor where there is none, which upTo relies on
+	children *[fan]*node // nil if the children are leaves. The only pointer comes first, so that the garbage collector scans nothing else
+	refs     int32       // from nodes and from roots, atomic
+	n        int32       // number of children
+	total    uint32      // entries below: the sum of count
+	leaf     [fan]uint32
+	count    [fan]uint32 // entries below each child
+	major    [fan]uint64 // of the first entry below each child; noMajor where there is none, which upTo relies on
 }
 
 const noMajor = math.MaxUint64
 
-// kid describes one child of a node.
-type kid struct {
+// child describes one child of a node.
+type child struct {
 	node  *node
 	leaf  uint32
 	count uint32
 	major uint64
 }
 
-func (f *Forest) leafKid(ref uint32, l Layout) kid {
+func (f *Forest) leafChild(ref uint32, l Layout) child {
 	b := f.leaf(ref)
-	return kid{leaf: ref, count: uint32(b.count()), major: b.first(l)}
+	return child{leaf: ref, count: uint32(b.count()), major: b.first(l)}
 }
 
-func nodeKid(n *node) kid { return kid{node: n, count: n.total, major: n.major[0]} }
+func nodeChild(n *node) child { return child{node: n, count: n.total, major: n.major[0]} }
 
 func nodeSize(bottom bool) int64 {
 	if bottom {
@@ -55,7 +55,7 @@ func (f *Forest) newNode(bottom bool) *node {
 		n.major[i] = noMajor
 	}
 	if !bottom {
-		n.kids = new([fan]*node)
+		n.children = new([fan]*node)
 	}
 	f.nodes += nodeSize(bottom)
 	f.grown += nodeSize(bottom)
@@ -64,25 +64,25 @@ func (f *Forest) newNode(bottom bool) *node {
 
 // freeNode frees a node whose children have moved to others.
 func (f *Forest) freeNode(n *node) {
-	f.nodes -= nodeSize(n.kids == nil)
-	f.grown -= nodeSize(n.kids == nil)
+	f.nodes -= nodeSize(n.children == nil)
+	f.grown -= nodeSize(n.children == nil)
 }
 
-func (n *node) set(i int, k kid) {
+func (n *node) set(i int, k child) {
 	n.total += k.count - n.count[i]
 	n.leaf[i], n.count[i], n.major[i] = k.leaf, k.count, k.major
-	if n.kids != nil {
-		n.kids[i] = k.node
+	if n.children != nil {
+		n.children[i] = k.node
 	}
 }
 
-func (n *node) insert(i int, k kid) {
+func (n *node) insert(i int, k child) {
 	last := int(n.n)
 	copy(n.leaf[i+1:last+1], n.leaf[i:last])
 	copy(n.count[i+1:last+1], n.count[i:last])
 	copy(n.major[i+1:last+1], n.major[i:last])
-	if n.kids != nil {
-		copy(n.kids[i+1:last+1], n.kids[i:last])
+	if n.children != nil {
+		copy(n.children[i+1:last+1], n.children[i:last])
 	}
 	n.n++
 	n.count[i] = 0
@@ -90,28 +90,28 @@ func (n *node) insert(i int, k kid) {
 }
 
 func (n *node) remove(i int) {
-	n.set(i, kid{})
+	n.set(i, child{})
 	last := int(n.n)
 	copy(n.leaf[i:], n.leaf[i+1:last])
 	copy(n.count[i:], n.count[i+1:last])
 	copy(n.major[i:], n.major[i+1:last])
 	n.major[last-1] = noMajor
-	if n.kids != nil {
-		copy(n.kids[i:], n.kids[i+1:last])
-		n.kids[last-1] = nil
+	if n.children != nil {
+		copy(n.children[i:], n.children[i+1:last])
+		n.children[last-1] = nil
 	}
 	n.n--
 }
 
-// move appends the children of another node from one on.
+// move appends the children of another node, starting at index i.
 func (n *node) move(from *node, i int) {
 	at, end, moved := int(n.n), int(from.n), uint32(0)
 	copy(n.leaf[at:], from.leaf[i:end])
 	copy(n.count[at:], from.count[i:end])
 	copy(n.major[at:], from.major[i:end])
-	if n.kids != nil {
-		copy(n.kids[at:], from.kids[i:end])
-		clear(from.kids[i:end])
+	if n.children != nil {
+		copy(n.children[at:], from.children[i:end])
+		clear(from.children[i:end])
 	}
 	for j := i; j < end; j++ {
 		moved += from.count[j]
@@ -121,7 +121,7 @@ func (n *node) move(from *node, i int) {
 	from.n, from.total = int32(i), from.total-moved
 }
 
-// slotOf returns the child that a place is below: the last one whose first entry is not behind the place, or the first child.
+// slotOf returns the child that contains a position: the last one whose first entry is not after the position, or the first child.
 func (f *Forest) slotOf(n *node, l Layout, major uint64, name []byte) int {
 	lo := n.upTo(major)
 	if lo == 0 || n.major[lo-1] != major {
@@ -142,13 +142,11 @@ func (f *Forest) slotOf(n *node, l Layout, major uint64, name []byte) int {
 
 // upTo counts the children that begin with a major of at most x.
 //
-// A branch that the processor predicts wrongly is the most expensive instruction here, and a binary search has three on average. So this counts the
-// borrows of subtractions. The last one of every eight children shows in which group x is. Then the seven in front of it are counted. Of children
-// that begin with
+// A mispredicted branch is the most expensive instruction here, and a binary search has three on average. So this counts the borrows of subtractions instead. The last of every eight children determines which group x is in. Then the seven before it are counted. For children that begin with
 //
 //	3 5 5 6 7 8 8 9 | 9 11 12 14 14 17 18 20 | 22 ...
 //
-// 13 is behind the first eight, and behind three of the next: 11 in all.
+// 13 comes after the first eight, and after three of the next group: 11 in all.
 func (n *node) upTo(x uint64) int {
 	m := &n.major
 	_, a := bits.Sub64(x, m[7], 0)
@@ -169,16 +167,16 @@ func (n *node) upTo(x uint64) int {
 
 // leftmost returns the first leaf below a child.
 func (n *node) leftmost(i int) uint32 {
-	for n.kids != nil {
-		n, i = n.kids[i], 0
+	for n.children != nil {
+		n, i = n.children[i], 0
 	}
 	return n.leaf[i]
 }
 
-// reach returns the leaf in which a place is.
+// reach returns the leaf that contains a position.
 func (f *Forest) reach(n *node, l Layout, major uint64, name []byte) uint32 {
-	for n.kids != nil {
-		n = n.kids[f.slotOf(n, l, major, name)]
+	for n.children != nil {
+		n = n.children[f.slotOf(n, l, major, name)]
 	}
 	return n.leaf[f.slotOf(n, l, major, name)]
 }
@@ -197,8 +195,8 @@ func (n *node) slotAt(rank int) (int, int) {
 // reachRank returns the leaf with the entry of a rank, and the rank in that leaf.
 func (f *Forest) reachRank(n *node, rank int) (uint32, int) {
 	slot, rank := n.slotAt(rank)
-	for n.kids != nil {
-		n = n.kids[slot]
+	for n.children != nil {
+		n = n.children[slot]
 		slot, rank = n.slotAt(rank)
 	}
 	return n.leaf[slot], rank
@@ -209,18 +207,18 @@ func (f *Forest) own(n *node) *node {
 	if atomic.LoadInt32(&n.refs) == 1 {
 		return n
 	}
-	bottom := n.kids == nil
+	bottom := n.children == nil
 	c := f.newNode(bottom)
-	kids := c.kids
+	children := c.children
 	*c = *n
-	c.refs, c.kids = 1, kids
+	c.refs, c.children = 1, children
 	if bottom {
 		for _, ref := range c.leaf[:c.n] {
 			atomic.AddUint32(f.leaf(ref).refs(), 1)
 		}
 	} else {
-		*kids = *n.kids
-		for _, k := range kids[:c.n] {
+		*children = *n.children
+		for _, k := range children[:c.n] {
 			atomic.AddInt32(&k.refs, 1)
 		}
 	}

@@ -1,8 +1,8 @@
 package ranked
 
-// path is the way from a tree's top to a leaf.
+// path leads from a tree's root to a leaf.
 type path struct {
-	depth int // nodes
+	depth int // number of nodes
 	nodes [depthMax]*node
 	slots [depthMax]int // index of the child taken in each
 }
@@ -15,15 +15,15 @@ func (p *path) push(n *node, slot int) {
 // leaf is where the path ends.
 func (p *path) leaf() uint32 { return p.nodes[p.depth-1].leaf[p.slots[p.depth-1]] }
 
-// find leads to the leaf in which a place is.
+// find descends to the leaf that contains a position.
 func (p *path) find(f *Forest, n *node, l Layout, major uint64, name []byte) {
 	for {
 		slot := f.slotOf(n, l, major, name)
 		p.push(n, slot)
-		if n.kids == nil {
+		if n.children == nil {
 			return
 		}
-		n = n.kids[slot]
+		n = n.children[slot]
 	}
 }
 
@@ -33,10 +33,10 @@ func (p *path) rank(n *node, rank int) int {
 		var slot int
 		slot, rank = n.slotAt(rank)
 		p.push(n, slot)
-		if n.kids == nil {
+		if n.children == nil {
 			return rank
 		}
-		n = n.kids[slot]
+		n = n.children[slot]
 	}
 }
 
@@ -50,14 +50,14 @@ func (p *path) next() bool {
 		return false
 	}
 	p.slots[d]++
-	for p.depth = d + 1; p.nodes[p.depth-1].kids != nil; {
-		p.push(p.nodes[p.depth-1].kids[p.slots[p.depth-1]], 0)
+	for p.depth = d + 1; p.nodes[p.depth-1].children != nil; {
+		p.push(p.nodes[p.depth-1].children[p.slots[p.depth-1]], 0)
 	}
 	return true
 }
 
-// back is next towards the front.
-func (p *path) back() bool {
+// prev moves to the previous leaf; false at the beginning.
+func (p *path) prev() bool {
 	d := p.depth - 1
 	for d >= 0 && p.slots[d] == 0 {
 		d--
@@ -66,8 +66,8 @@ func (p *path) back() bool {
 		return false
 	}
 	p.slots[d]--
-	for p.depth = d + 1; p.nodes[p.depth-1].kids != nil; {
-		n := p.nodes[p.depth-1].kids[p.slots[p.depth-1]]
+	for p.depth = d + 1; p.nodes[p.depth-1].children != nil; {
+		n := p.nodes[p.depth-1].children[p.slots[p.depth-1]]
 		p.push(n, int(n.n)-1)
 	}
 	return true
@@ -98,7 +98,7 @@ func (p *path) own(f *Forest) *node {
 	for d := range p.depth {
 		n := f.own(p.nodes[d])
 		if d > 0 {
-			p.nodes[d-1].kids[p.slots[d-1]] = n
+			p.nodes[d-1].children[p.slots[d-1]] = n
 		}
 		p.nodes[d] = n
 	}

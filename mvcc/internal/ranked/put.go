@@ -3,10 +3,10 @@ package ranked
 // edges tell whether a leaf is the first and the last of its tree.
 type edges struct{ first, last bool }
 
-// Put adds an entry or replaces the one at its place, and reports whether it added one. Strings of e may alias the entry that they replace.
+// Put adds an entry or replaces the one at its position, and reports whether it added one. The strings of e may alias the entry that it replaces.
 func (f *Forest) Put(r *Root, e *Entry) bool {
 	var at Spot
-	at.lead(f, *r, e.Major, e.Name)
+	at.findLeaf(f, *r, e.Major, e.Name)
 	if at.leaf != 0 {
 		b := f.leaf(at.leaf)
 		if at.edges().last {
@@ -24,34 +24,34 @@ func (f *Forest) putBare(r *Root, at *Spot, e *Entry) {
 	l := r.layout
 	if r.at == 0 {
 		from := baseOf(l, e)
-		out := f.addOutside(e, outside{})
+		out := f.addBlobs(e, entryBlobs{})
 		r.at = f.build(l, from, f.pack(l, from, e, out), out.flags(e))
 		return
 	}
 	left, right := f.putLeaf(f.ownLeaf(r.at, l), l, e, at)
 	r.at = left
 	if right != 0 {
-		f.sprout(r, left, right)
+		f.makeRootNode(r, left, right)
 	}
 }
 
-// sprout makes a tree of two leaves.
-func (f *Forest) sprout(r *Root, left, right uint32) {
+// makeRootNode makes a tree of two leaves.
+func (f *Forest) makeRootNode(r *Root, left, right uint32) {
 	l := r.layout
 	n := f.newNode(true)
-	n.insert(0, f.leafKid(left, l))
-	n.insert(1, f.leafKid(right, l))
+	n.insert(0, f.leafChild(left, l))
+	n.insert(1, f.leafChild(right, l))
 	bytes := f.Bytes(Root{at: left, layout: l}) + f.Bytes(Root{at: right, layout: l}) + nodeSize(true)
-	r.at, r.many = f.takeRow(row{n, bytes}), true
+	r.at, r.hasNodes = f.allocRow(row{n, bytes}), true
 }
 
 // flags returns the flags that a leaf needs for an entry with these blobs.
-func (o *outside) flags(e *Entry) (flags byte) {
+func (o *entryBlobs) flags(e *Entry) (flags byte) {
 	if o.name != 0 || o.value != 0 {
 		flags = hasBlobs
 	}
 	if len(e.Value) >= ColdMin {
-		flags |= hasWarm
+		flags |= hasOffloadable
 	}
 	return flags
 }
@@ -61,31 +61,31 @@ func baseOf(l Layout, e *Entry) (from base) {
 	if l != Scored {
 		from.main = e.Main
 	}
-	if l == Placed {
+	if l == Positional {
 		from.major = e.Major
 	}
 	return from
 }
 
-// putLeaf is PutAt in a leaf that is owned. If the leaf becomes too full it is split, and right is the second half.
+// putLeaf is PutAt in an unshared leaf. If the leaf becomes too full it is split, and right is the second half.
 func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right uint32) {
 	b, s := f.leaf(ref), at.spot
-	var old outside
-	gone := 0
+	var old entryBlobs
+	removed := 0
 	if s.found {
 		_, end := span(b, s.off)
-		gone = end - s.off
+		removed = end - s.off
 		if b.blobs() {
-			old = b.outsideOf(l, s.off)
+			old = b.blobsOf(l, s.off)
 		}
 	}
-	out := f.addOutside(e, old)
+	out := f.addBlobs(e, old)
 	from := b.base(l)
 	entry := f.pack(l, from, e, out)
 	used := b.used()
 	switch {
-	case used-gone+len(entry) <= leafMax:
-		left = f.splice(ref, s.off, gone, s.prev, entry)
+	case used-removed+len(entry) <= leafMax:
+		left = f.splice(ref, s.off, removed, s.prev, entry)
 		b = f.leaf(left)
 		f.mark(b, out.flags(e))
 		if !s.found {
@@ -93,12 +93,12 @@ func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right 
 		}
 	case !s.found && s.off == used && at.edges().last: // a tree that grows at its end leaves full leaves behind
 		from = baseOf(l, e)
-		left, right = f.trim(ref), f.build(l, from, f.pack(l, from, e, out), out.flags(e))
+		left, right = f.shrinkToFit(ref), f.build(l, from, f.pack(l, from, e, out), out.flags(e))
 	case !s.found && s.rank == 0 && at.edges().first:
 		from = baseOf(l, e)
-		left, right = f.build(l, from, f.pack(l, from, e, out), out.flags(e)), f.trim(ref)
+		left, right = f.build(l, from, f.pack(l, from, e, out), out.flags(e)), f.shrinkToFit(ref)
 	default:
-		left, right = f.halve(ref, l, s.off, gone, entry, out.flags(e))
+		left, right = f.halve(ref, l, s.off, removed, entry, out.flags(e))
 	}
 	if old.value != 0 && old.value != out.value {
 		f.dropBlob(old.value, old.valueLen)
@@ -106,15 +106,14 @@ func (f *Forest) putLeaf(ref uint32, l Layout, e *Entry, at *Spot) (left, right 
 	return left, right
 }
 
-// hang adds a child behind the one that the path leads to, and updates the nodes of the path. It returns the topmost node, which is a new one if all
-// were full.
-func (f *Forest) hang(p *path, k kid) *node {
+// attach adds a child after the one that the path leads to, and updates the nodes of the path. It returns the topmost node, which is a new one if all were full.
+func (f *Forest) attach(p *path, k child) *node {
 	more := true
 	for d := p.depth - 1; d >= 0; d-- {
 		n := p.nodes[d]
 		edge := edges{p.first(d), p.last(d)} // before a child is added
 		if d < p.depth-1 {
-			n.set(p.slots[d], nodeKid(p.nodes[d+1]))
+			n.set(p.slots[d], nodeChild(p.nodes[d+1]))
 		}
 		switch {
 		case !more:
@@ -122,31 +121,30 @@ func (f *Forest) hang(p *path, k kid) *node {
 			n.insert(p.slots[d]+1, k)
 			more = false
 		default:
-			k = nodeKid(f.split(n, p.slots[d]+1, k, edge))
+			k = nodeChild(f.split(n, p.slots[d]+1, k, edge))
 		}
 	}
 	if !more {
 		return p.nodes[0]
 	}
 	top := f.newNode(false)
-	top.insert(0, nodeKid(p.nodes[0]))
+	top.insert(0, nodeChild(p.nodes[0]))
 	top.insert(1, k)
 	return top
 }
 
-// split adds a child to a full node, and returns the second of the two nodes that it becomes. They are halves, but at the edges of the tree the node
-// that is left behind stays nearly full. The other gets two children, so it outlives an entry that comes and goes there.
-func (f *Forest) split(n *node, at int, k kid, edge edges) *node {
-	cut := fan / 2
+// split adds a child to a full node, and returns the second of the two resulting nodes. They are halves, except at the edges of the tree, where the inner node stays nearly full. The outer one gets two children, so it survives an entry that is repeatedly added and removed there.
+func (f *Forest) split(n *node, at int, k child, edge edges) *node {
+	splitAt := fan / 2
 	if edge.last && at == fan {
-		cut = fan - 1
+		splitAt = fan - 1
 	} else if edge.first && at == 1 {
-		cut = 1
+		splitAt = 1
 	}
-	right := f.newNode(n.kids == nil)
-	right.move(n, cut)
-	if at > cut {
-		right.insert(at-cut, k)
+	right := f.newNode(n.children == nil)
+	right.move(n, splitAt)
+	if at > splitAt {
+		right.insert(at-splitAt, k)
 	} else {
 		n.insert(at, k)
 	}

@@ -16,8 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// Entry is one element. Its place in the order is Major, then Name as bytes. Byte strings handed out alias the tree
-// and are good until its next change; those handed in are copied.
+// Entry is one element. Its position in the order is Major, then Name as bytes. Returned byte strings alias the tree and are valid until its next change; those passed in are copied.
 type Entry struct {
 	Major    uint64
 	Name     []byte
@@ -25,7 +24,7 @@ type Entry struct {
 	Main     uint64 // the revision that wrote it
 	Sub      uint32
 	Deadline int64 // 0 is none
-	Cold     int   // length of a value that was dropped from memory; see Chill. Value is nil then. 0 if Value is in memory
+	Cold     int   // length of a value that was dropped from memory, in which case Value is nil: see Offload. 0 if Value is in memory
 }
 
 // Len returns the length of the value, whether it is in memory or not.
@@ -35,16 +34,16 @@ func (e *Entry) Len() int { return len(e.Value) + e.Cold }
 type Layout uint8
 
 const (
-	Hashed Layout = iota + 1 // Major is a hash of at most 40 bits
-	Scored                   // Major is any 64 bits; Main, Sub and Deadline are not kept
-	Placed                   // Major is near that of its neighbours: a place in a list
+	Hashed     Layout = iota + 1 // Major is a hash of at most 40 bits
+	Scored                       // Major is any 64 bits; Main, Sub and Deadline are not stored
+	Positional                   // Major is close to that of its neighbours, like a position in a list
 )
 
 // Root is the top of a tree. It holds no pointer, so that it may lie in a slab itself. It must not be copied except by Clone.
 type Root struct {
-	at     uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
-	layout Layout
-	many   bool // at is a row
+	at       uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
+	layout   Layout
+	hasNodes bool // at is a row
 }
 
 // Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone counts as a read. A clone may be read
@@ -54,17 +53,17 @@ type Forest struct {
 	blobs  *slab.Arena
 
 	rows   atomic.Pointer[[]row] // trees of more than one leaf; row 0 is never used
-	rowsMu sync.Mutex            // held to take or give back a row
-	spare  []uint32              // rows given back
+	rowsMu sync.Mutex            // held to allocate or free a row
+	spare  []uint32              // free rows
 
-	nodes  int64 // bytes of all nodes
-	warm   int64 // bytes of leaves that have values for Chill to drop
-	litter []litter
+	nodes       int64 // bytes of all nodes
+	offloadable int64 // bytes of leaves that have values for Offload to drop
+	garbage     []garbageNode
 
 	// The fields below belong to the write under way.
-	grown int64  // bytes that the tree gained; those that clones share count in full
-	entry []byte // the entry being put, packed
-	wide  []byte // the entries of leaves being split or merged
+	grown   int64  // bytes that the tree gained; those that clones share count in full
+	entry   []byte // the entry being put, packed
+	scratch []byte // the entries of leaves being split or merged
 }
 
 // New returns an empty forest. Its leaves lie in a narrow arena, and its large names and values in another.
@@ -80,7 +79,7 @@ func Make(l Layout) Root { return Root{layout: l} }
 // Len returns the number of entries.
 func (f *Forest) Len(r Root) int {
 	switch {
-	case r.many:
+	case r.hasNodes:
 		return int(f.root(r).total)
 	case r.at == 0:
 		return 0
@@ -88,10 +87,10 @@ func (f *Forest) Len(r Root) int {
 	return f.leaf(r.at).count()
 }
 
-// Find returns the entry at a place.
+// Find returns the entry at a position.
 func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
 	ref := r.at
-	if r.many {
+	if r.hasNodes {
 		ref = f.reach(f.root(r), r.layout, major, name)
 	} else if ref == 0 {
 		return e, false
@@ -99,7 +98,7 @@ func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
 	b := f.leaf(ref)
 	s := f.seek(b, r.layout, major, name)
 	if s.found {
-		f.open(b, r.layout, s.off, &e)
+		f.unpack(b, r.layout, s.off, &e)
 	}
 	return e, s.found
 }
@@ -107,7 +106,7 @@ func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
 // Touch reads the memory that Find of a small tree needs first, so that Find does not wait for it. The result means nothing. The caller must use it,
 // or the compiler may drop the reads.
 func (f *Forest) Touch(r Root) uint64 {
-	if r.many || r.at == 0 {
+	if r.hasNodes || r.at == 0 {
 		return 0
 	}
 	return uint64(atomic.LoadUint32((*uint32)(f.leaves.Pointer(slab.Ref(r.at)))))
@@ -119,33 +118,33 @@ func (f *Forest) At(r Root, rank int) (e Entry, ok bool) {
 		return e, false
 	}
 	ref := r.at
-	if r.many {
+	if r.hasNodes {
 		ref, rank = f.reachRank(f.root(r), rank)
 	}
 	b := f.leaf(ref)
-	b.warm()
-	f.open(b, r.layout, b.skip(r.layout.head(), rank), &e)
+	b.prefetch()
+	f.unpack(b, r.layout, b.skip(r.layout.head(), rank), &e)
 	return e, true
 }
 
-// Rank returns the number of entries in front of a place, and whether there is one at that place.
+// Rank returns the number of entries before a position, and whether there is an entry at that position.
 func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
 	if r.at == 0 {
 		return 0, false
 	}
 	ref, before := r.at, 0
-	if r.many {
+	if r.hasNodes {
 		n := f.root(r)
 		for {
 			slot := f.slotOf(n, r.layout, major, name)
 			for _, c := range n.count[:slot] {
 				before += int(c)
 			}
-			if n.kids == nil {
+			if n.children == nil {
 				ref = n.leaf[slot]
 				break
 			}
-			n = n.kids[slot]
+			n = n.children[slot]
 		}
 	}
 	s := f.seek(f.leaf(ref), r.layout, major, name)
@@ -155,17 +154,17 @@ func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
 // Bytes returns the memory of a tree, including parts that clones share.
 func (f *Forest) Bytes(r Root) int64 {
 	switch {
-	case r.many:
+	case r.hasNodes:
 		return (*f.rows.Load())[r.at].bytes
 	case r.at == 0:
 		return 0
 	}
 	b := f.leaf(r.at)
-	return int64(len(b)) + f.outsideBytes(b, r.layout)
+	return int64(len(b)) + f.blobBytes(b, r.layout)
 }
 
 // Heap returns the memory that the forest takes outside of its arenas: nodes, and the table of trees.
 func (f *Forest) Heap() int64 { return f.nodes + int64(len(*f.rows.Load()))*rowSize }
 
-// Warm returns the memory of the leaves in which Chill may find values to drop. Blobs do not count.
-func (f *Forest) Warm() int64 { return f.warm }
+// OffloadableBytes returns the memory of the leaves in which Offload may find values to drop, excluding blobs.
+func (f *Forest) OffloadableBytes() int64 { return f.offloadable }

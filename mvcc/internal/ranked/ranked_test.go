@@ -11,7 +11,7 @@ import (
 	"unsafe"
 )
 
-func place(a, b *Entry) int {
+func comparePositions(a, b *Entry) int {
 	return cmp.Or(cmp.Compare(a.Major, b.Major), bytes.Compare(a.Name, b.Name))
 }
 
@@ -31,7 +31,7 @@ type flavour struct {
 	clones        int
 }
 
-var layouts = map[string]Layout{"hashed": Hashed, "scored": Scored, "placed": Placed}
+var layouts = map[string]Layout{"hashed": Hashed, "scored": Scored, "placed": Positional}
 
 var flavours = map[string]flavour{
 	"small":        {majors: 5000, names: 3, clones: 3},
@@ -96,8 +96,8 @@ func TestRandomOperations(t *testing.T) {
 	}
 }
 
-// byPlace finds a place by name or rank, and then writes there, with a clone made or the other tree changed between.
-func (w *world) byPlace(i, between int, e *Entry, rank int) string {
+// byPosition finds a position by name or rank and then writes there. In between, it makes a clone or changes the other tree.
+func (w *world) byPosition(i, between int, e *Entry, rank int) string {
 	r, m := w.roots[i], w.models[i]
 	var at Spot
 	ok := w.f.Seek(*r, e.Major, e.Name, &at)
@@ -164,7 +164,7 @@ func (w *world) step(rnd *rand.Rand, v flavour, shrink bool) string {
 	case what < 955:
 		return w.queue(i, rnd.IntN(30), rnd.IntN(2) == 0, rnd.IntN(2) == 0, e)
 	case what < 958:
-		return w.byPlace(i, rnd.IntN(3), &e, rnd.IntN(len(m.list)+2)-1)
+		return w.byPosition(i, rnd.IntN(3), &e, rnd.IntN(len(m.list)+2)-1)
 	case what < 963 && len(w.roots) < 2+v.clones:
 		w.add(w.f.Clone(*r), m.clone())
 	case what < 965 && len(w.roots) < 3+v.clones:
@@ -173,7 +173,7 @@ func (w *world) step(rnd *rand.Rand, v flavour, shrink bool) string {
 		w.release(2 + rnd.IntN(len(w.roots)-2))
 	case what < 978:
 		for next, steps := rnd.IntN(len(m.list)+1), 1+rnd.IntN(40); steps > 0; {
-			if next, steps = w.f.Chill(r, next, steps, 1<<rnd.IntN(42)); next == 0 {
+			if next, steps = w.f.Offload(r, next, steps, 1<<rnd.IntN(42)); next == 0 {
 				break
 			}
 		}
@@ -186,11 +186,11 @@ func (w *world) step(rnd *rand.Rand, v flavour, shrink bool) string {
 }
 
 func (w *world) put(i int, e *Entry) string {
-	kept := *e
-	kept.Name, kept.Value = bytes.Clone(e.Name), bytes.Clone(e.Value)
-	want := w.models[i].put(kept)
+	retained := *e
+	retained.Name, retained.Value = bytes.Clone(e.Name), bytes.Clone(e.Value)
+	want := w.models[i].put(retained)
 	if got := w.f.Put(w.roots[i], e); got != want {
-		return fmt.Sprintf("Put(%s) = %t", show(&kept), got)
+		return fmt.Sprintf("Put(%s) = %t", show(&retained), got)
 	}
 	return ""
 }
@@ -266,7 +266,7 @@ func (w *world) take(i, n int, look bool) string {
 func TestEndsLeaveFullLeaves(t *testing.T) {
 	for name, step := range map[string]uint64{"append": 1, "prepend": ^uint64(0)} {
 		w := newWorld(false)
-		w.add(Make(Placed), &model{layout: Placed})
+		w.add(Make(Positional), &model{layout: Positional})
 		const n = 100_000
 		e := Entry{Major: 1 << 63, Value: []byte("0123456789")}
 		for range n {
@@ -291,7 +291,7 @@ func TestEndsLeaveFullLeaves(t *testing.T) {
 // TestEdgeSplitsOnce: an entry that comes and goes at an end of a tree makes no new node each time, however full the tree is.
 func TestEdgeSplitsOnce(t *testing.T) {
 	for name, step := range map[string]uint64{"append": 1, "prepend": ^uint64(0)} {
-		f, r := newWorld(true).f, Make(Placed)
+		f, r := newWorld(true).f, Make(Positional)
 		e := Entry{Major: 1 << 63, Value: make([]byte, 200)}
 		for n := range 20_000 {
 			e.Major += step
@@ -307,7 +307,7 @@ func TestEdgeSplitsOnce(t *testing.T) {
 
 func TestQueueStaysSmall(t *testing.T) {
 	w := newWorld(false)
-	w.add(Make(Placed), &model{layout: Placed})
+	w.add(Make(Positional), &model{layout: Positional})
 	e := Entry{Major: 1 << 63, Value: []byte("0123456789")}
 	for range 100_000 {
 		e.Major, e.Main = e.Major+1, e.Main+1
@@ -333,7 +333,7 @@ func TestEndsAreAsIfPut(t *testing.T) {
 	for _, pushLast := range []bool{false, true} {
 		for _, popLast := range []bool{false, true} {
 			w := newWorld(false)
-			w.add(Make(Placed), &model{layout: Placed})
+			w.add(Make(Positional), &model{layout: Positional})
 			rnd := rand.New(rand.NewPCG(3, 4))
 			const n = 12_000
 			e := Entry{Major: 1 << 63}
@@ -408,8 +408,8 @@ func TestShrunkTreeIsSmall(t *testing.T) {
 		for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(n)[left:] {
 			w.f.Delete(w.roots[0], uint64(i), e.Name)
 		}
-		if got, most := w.f.Bytes(*w.roots[0]), full*left/n*2; got > most {
-			t.Errorf("%s: %d of %d entries take %d bytes of %d, want at most %d", name, left, n, got, full, most)
+		if got, limit := w.f.Bytes(*w.roots[0]), full*left/n*2; got > limit {
+			t.Errorf("%s: %d of %d entries take %d bytes of %d, want at most %d", name, left, n, got, full, limit)
 		}
 		if wrong := w.models[1].differs(w.f, *w.roots[1]); wrong != "" {
 			t.Errorf("%s: the clone: %s", name, wrong)
@@ -423,10 +423,10 @@ func TestShrunkTreeIsSmall(t *testing.T) {
 	}
 }
 
-// TestTakeFirstOfMany frees a tree of several levels in steps, beside a clone and once it is gone.
+// TestTakeFirstOfMany frees a tree of several levels in steps, both while a clone exists and after it is released.
 func TestTakeFirstOfMany(t *testing.T) {
 	const n, step = 150_000, 17_777
-	for _, held := range []bool{true, false} {
+	for _, pinned := range []bool{true, false} {
 		w := newWorld(false)
 		w.add(Make(Hashed), &model{layout: Hashed})
 		e := Entry{Name: []byte("name"), Value: []byte("0123456789")}
@@ -434,7 +434,7 @@ func TestTakeFirstOfMany(t *testing.T) {
 			e.Major = i
 			w.f.Put(w.roots[0], &e)
 		}
-		if held {
+		if pinned {
 			w.add(w.f.Clone(*w.roots[0]), nil)
 		}
 		for at := 0; at < n; at += step {
@@ -448,7 +448,7 @@ func TestTakeFirstOfMany(t *testing.T) {
 				t.Fatalf("%d taken: %s", at+step, wrong)
 			}
 		}
-		if held {
+		if pinned {
 			if e, _ := w.f.At(*w.roots[1], n-1); w.f.Len(*w.roots[1]) != n || e.Major != n-1 {
 				t.Errorf("the clone has %d entries and ends with %s", w.f.Len(*w.roots[1]), show(&e))
 			}

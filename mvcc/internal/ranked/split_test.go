@@ -11,7 +11,7 @@ func TestSplitOfLargeTree(t *testing.T) {
 	for _, at := range []int{-1, 0, 1, 2, 61, 62, 5000, n / 2, n - 1000, n - 1, n, n + 1} {
 		for _, cloned := range []bool{false, true} {
 			w := newWorld(false)
-			w.add(Make(Placed), &model{layout: Placed})
+			w.add(Make(Positional), &model{layout: Positional})
 			e := Entry{Major: 1 << 63, Value: make([]byte, 20)}
 			for i := range n {
 				e.Major, e.Main = e.Major+1, e.Main+1
@@ -38,7 +38,7 @@ func BenchmarkSplit(b *testing.B) {
 	for _, keep := range []int{1000, n / 2} {
 		b.Run(fmt.Sprint("keep", keep), func(b *testing.B) {
 			f := newWorld(false).f
-			whole, e := Make(Placed), Entry{Major: 1 << 63, Value: []byte("0123456789")}
+			whole, e := Make(Positional), Entry{Major: 1 << 63, Value: []byte("0123456789")}
 			for range n {
 				e.Major, e.Main = e.Major+1, e.Main+1
 				f.Push(&whole, true, &e)

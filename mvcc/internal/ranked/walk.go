@@ -7,7 +7,7 @@ func (f *Forest) Ascend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
-	if !r.many {
+	if !r.hasNodes {
 		f.ascendLeaf(r.at, r.layout, rank, &e, fn)
 		return
 	}
@@ -20,9 +20,9 @@ func (f *Forest) Ascend(r Root, rank int, fn func(e *Entry) bool) {
 
 func (f *Forest) ascendLeaf(ref uint32, l Layout, rank int, e *Entry, fn func(e *Entry) bool) bool {
 	b := f.leaf(ref)
-	b.warm()
+	b.prefetch()
 	for off, used := b.skip(l.head(), rank), b.used(); off < used; {
-		off = f.open(b, l, off, e)
+		off = f.unpack(b, l, off, e)
 		if !fn(e) {
 			return false
 		}
@@ -37,13 +37,13 @@ func (f *Forest) Descend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
-	if !r.many {
+	if !r.hasNodes {
 		f.descendLeaf(r.at, r.layout, rank, &e, fn)
 		return
 	}
 	var p path
 	rank = p.rank(f.root(r), rank)
-	for f.descendLeaf(p.leaf(), r.layout, rank, &e, fn) && p.back() {
+	for f.descendLeaf(p.leaf(), r.layout, rank, &e, fn) && p.prev() {
 		rank = f.leaf(p.leaf()).count() - 1
 	}
 }
@@ -54,13 +54,13 @@ const entriesMax = leafMax / 2
 func (f *Forest) descendLeaf(ref uint32, l Layout, rank int, e *Entry, fn func(e *Entry) bool) bool {
 	var at [entriesMax]uint16 // an entry knows where it ends, but not where the previous one begins
 	b := f.leaf(ref)
-	b.warm()
+	b.prefetch()
 	for i, off := 0, l.head(); i <= rank; i++ {
 		at[i] = uint16(off)
 		_, off = span(b, off)
 	}
 	for i := rank; i >= 0; i-- {
-		f.open(b, l, int(at[i]), e)
+		f.unpack(b, l, int(at[i]), e)
 		if !fn(e) {
 			return false
 		}

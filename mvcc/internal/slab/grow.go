@@ -2,30 +2,30 @@ package slab
 
 import "unsafe"
 
-// AllocGrowing is Alloc for a slot that Grow may enlarge to most bytes. That takes addresses for all of them, but no memory.
-func (a *Arena) AllocGrowing(n, most int) Ref {
-	if n <= classMax || n >= most || a.o.Heap || a.o.Brief || a.growing == growingMax {
+// AllocGrowing is Alloc for a slot that Grow may enlarge to limit bytes. It reserves address space for all of them, but no memory.
+func (a *Arena) AllocGrowing(n, limit int) Ref {
+	if n <= classMax || n >= limit || a.o.Heap || a.o.Temporary || a.growing == growingMax {
 		return a.Alloc(n)
 	}
-	mem := reserve(Size(n), Size(most))
+	mem := reserve(Size(n), Size(limit))
 	if mem == nil {
 		return a.Alloc(n)
 	}
-	id := a.number()
-	a.chunks[id] = chunk{mem: unsafe.Pointer(unsafe.SliceData(mem)), room: len(mem), class: large, used: 1, bump: 1}
+	id := a.allocChunkID()
+	a.chunks[id] = chunk{mem: unsafe.Pointer(unsafe.SliceData(mem)), capacity: len(mem), class: large, used: 1, bump: 1}
 	a.resize(&a.chunks[id], Size(n))
 	a.stats.Slots++
 	a.growing++
 	return Ref(id) << chunkBits
 }
 
-// growingMax bounds the slots with spare addresses, since some systems have only 512 GB of them.
+// growingMax limits the slots with reserved address space, since some systems have only 512 GB of it.
 const growingMax = 256
 
 // Grow adds zeros to a slot until it has n bytes, or as many as it may have. It does nothing to a slot that cannot grow in place.
 func (a *Arena) Grow(r Ref, n int) {
 	k := &a.chunks[r>>chunkBits]
-	if size := min(Size(n), k.room); k.class == large && size > k.size && open(k.mapping()[:size]) {
+	if size := min(Size(n), k.capacity); k.class == large && size > k.size && allowAccess(k.mapping()[:size]) {
 		a.resize(k, size)
 	}
 }
@@ -37,4 +37,4 @@ func (a *Arena) resize(k *chunk, size int) {
 }
 
 // mapping returns all addresses of a chunk with one large slot.
-func (k *chunk) mapping() []byte { return unsafe.Slice((*byte)(k.mem), max(k.size, k.room)) }
+func (k *chunk) mapping() []byte { return unsafe.Slice((*byte)(k.mem), max(k.size, k.capacity)) }

@@ -6,22 +6,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reserve returns addresses for most bytes, of which the first size may be used. It returns nil if addresses are scarce.
-func reserve(size, most int) []byte {
-	var limit unix.Rlimit
-	if bits.UintSize < 64 || unix.Getrlimit(unix.RLIMIT_AS, &limit) != nil || limit.Cur != unix.RLIM_INFINITY {
+// reserve returns address space for limit bytes, of which the first size may be used. It returns nil if address space is scarce.
+func reserve(size, limit int) []byte {
+	var rlimit unix.Rlimit
+	if bits.UintSize < 64 || unix.Getrlimit(unix.RLIMIT_AS, &rlimit) != nil || rlimit.Cur != unix.RLIM_INFINITY {
 		return nil
 	}
-	mem, err := unix.Mmap(-1, 0, most, unix.PROT_NONE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	mem, err := unix.Mmap(-1, 0, limit, unix.PROT_NONE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return nil
 	}
-	if !open(mem[:size]) {
+	if !allowAccess(mem[:size]) {
 		unmapMemory(mem)
 		return nil
 	}
 	return mem
 }
 
-// open allows the use of reserved addresses.
-func open(mem []byte) bool { return unix.Mprotect(mem, unix.PROT_READ|unix.PROT_WRITE) == nil }
+// allowAccess allows the use of reserved addresses.
+func allowAccess(mem []byte) bool { return unix.Mprotect(mem, unix.PROT_READ|unix.PROT_WRITE) == nil }

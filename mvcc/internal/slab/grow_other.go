@@ -3,4 +3,4 @@
 package slab
 
 func reserve(int, int) []byte { return nil }
-func open([]byte) bool        { return false }
+func allowAccess([]byte) bool { return false }

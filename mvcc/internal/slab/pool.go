@@ -9,15 +9,13 @@ type pool struct {
 	vacant  []unsafe.Pointer // addresses of pieces that were given back; their memory is gone
 }
 
-// A huge page holds two chunks. Giving back the memory of one would break the page into small ones for good. On a virtual machine a small page can
-// cost 10 us when it is touched again, and a huge page a fortieth for the same memory. So a chunk that is given back keeps its memory while its
-// neighbour is in use, and is the first to be used again.
-type lone struct {
+// A huge page holds two chunks. Releasing the memory of one would permanently break the page into small ones. On a virtual machine a small page can cost 10 us when it is touched again, while a huge page costs a fortieth of that for the same memory. So a freed chunk keeps its memory while its neighbour is in use, and is the first to be reused.
+type unpairedChunks struct {
 	chunks []unsafe.Pointer
-	at     map[unsafe.Pointer]int // where in chunks
+	at     map[unsafe.Pointer]int // index in chunks
 }
 
-func (l *lone) add(mem unsafe.Pointer) {
+func (l *unpairedChunks) add(mem unsafe.Pointer) {
 	if l.at == nil {
 		l.at = map[unsafe.Pointer]int{}
 	}
@@ -26,7 +24,7 @@ func (l *lone) add(mem unsafe.Pointer) {
 }
 
 // take removes a chunk; false if it is not there.
-func (l *lone) take(mem unsafe.Pointer) bool {
+func (l *unpairedChunks) take(mem unsafe.Pointer) bool {
 	i, ok := l.at[mem]
 	if !ok {
 		return false
@@ -48,19 +46,19 @@ func pairOf(mem unsafe.Pointer) (pair, other unsafe.Pointer) {
 	return pair, pair
 }
 
-// cut returns the memory for one more chunk, or nil if the system has none.
-func (a *Arena) cut(huge bool) unsafe.Pointer {
+// allocChunk returns the memory for one more chunk, or nil if the system has none.
+func (a *Arena) allocChunk(huge bool) unsafe.Pointer {
 	if !huge {
-		return a.small.cut(chunkSize, regionSmall, false)
+		return a.small.alloc(chunkSize, regionSmall, false)
 	}
-	if n := len(a.lone.chunks); n > 0 {
-		mem := a.lone.chunks[n-1]
-		a.lone.take(mem)
+	if n := len(a.unpaired.chunks); n > 0 {
+		mem := a.unpaired.chunks[n-1]
+		a.unpaired.take(mem)
 		return mem
 	}
-	pair := a.huge.cut(hugePage, regionHuge, true)
+	pair := a.huge.alloc(hugePage, regionHuge, true)
 	if pair != nil {
-		a.lone.add(unsafe.Add(pair, chunkSize))
+		a.unpaired.add(unsafe.Add(pair, chunkSize))
 	}
 	return pair
 }
@@ -72,15 +70,15 @@ func (a *Arena) putBack(mem unsafe.Pointer, huge bool) {
 		return
 	}
 	pair, other := pairOf(mem)
-	if a.lone.take(other) {
+	if a.unpaired.take(other) {
 		a.huge.putBack(pair, hugePage)
 	} else {
-		a.lone.add(mem)
+		a.unpaired.add(mem)
 	}
 }
 
-// cut returns one more piece. All pieces of a pool have the same size. In huge pages each begins where a page begins.
-func (p *pool) cut(size, region int, huge bool) unsafe.Pointer {
+// alloc returns one more piece. All pieces of a pool have the same size. With huge pages, each piece is aligned to a page.
+func (p *pool) alloc(size, region int, huge bool) unsafe.Pointer {
 	if n := len(p.vacant); n > 0 {
 		mem := p.vacant[n-1]
 		p.vacant = p.vacant[:n-1]

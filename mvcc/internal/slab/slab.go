@@ -1,17 +1,10 @@
-// Package slab allocates memory outside of Go's heap. The garbage collector neither scans nor counts it, so millions of small records cost it nothing
-// and need no head-room.
+// Package slab allocates memory outside of Go's heap. The garbage collector neither scans nor counts it, so millions of small records cost it nothing and need no headroom.
 //
-// Memory is used in chunks of 1 MiB. A chunk serves one size class and has its own free list. When its last slot is freed, the chunk's memory goes
-// back to the system. One empty chunk for each class is kept, within a few MiB in all, so that a count which changes around a chunk's edge does not
-// return and take memory each time; see lone. A slot that is larger than the largest class has a mapping of its own.
+// Memory is used in chunks of 1 MiB. A chunk serves one size class and has its own free list. When its last slot is freed, the chunk's memory is returned to the system. One empty chunk per class is kept, up to a few MiB in total, so that a slot count that oscillates around a chunk boundary does not release and acquire memory each time; see unpairedChunks. A slot that is larger than the largest class has its own mapping.
 //
-// Chunks are cut from regions, which ask for huge pages. Otherwise random look-ups in gigabytes spend half their time on the page tables. But the
-// first chunk of a class is in small pages, so that a class with one or two slots takes only a few KiB: a record that grows passes through fifty
-// classes.
+// Chunks are allocated from regions that request huge pages. Otherwise random lookups in gigabytes of data spend half their time on the page tables. But the first chunk of a class uses small pages, so that a class with one or two slots takes only a few KiB: a growing record passes through fifty classes.
 //
-// A slab does not know the users of its slots. A slot that is freed too early soon belongs to something else. Nothing here is safe for concurrent
-// use, but any number of goroutines may read slots (Bytes, Pointer) while nobody allocates or frees. A slot that stays in use may be read at
-// any time, by Shared.
+// A slab does not track the users of its slots. A slot that is freed too early soon belongs to something else. Nothing here is safe for concurrent use, but any number of goroutines may read slots (Bytes, Pointer) while nobody allocates or frees. A slot that stays in use may be read at any time through Shared.
 package slab
 
 import (
@@ -30,10 +23,9 @@ const (
 	classMax  = 64 << 10             // the largest class; above, a chunk of its own
 	classes   = fineMax/granule + steps*7
 
-	// briefChunk is the bytes of the first chunks of each class in a brief arena, or one slot if that is larger. Each further briefDouble chunks of a
-	// class are twice as large as those before, up to chunkSize, so that a large arena does not run out of numbers for them.
-	briefChunk  = 4 << 10
-	briefDouble = 16
+	// temporaryChunk is the size of the first chunks of each class in a temporary arena, or one slot if that is larger. The size doubles after every temporaryDouble chunks of a class, up to chunkSize, so that a large arena does not run out of chunk ids.
+	temporaryChunk  = 4 << 10
+	temporaryDouble = 16
 
 	// idleMax bounds the memory of the empty chunks that are kept. Without it, collections with leaves of all sizes would leave a hundred MiB behind.
 	// It counts bytes and not chunks, since a single record that grows leaves a chunk of one slot in each class.
@@ -52,9 +44,9 @@ type Ref uint64
 
 // Options of an arena.
 type Options struct {
-	Narrow bool // every Ref fits 32 bits, and the arena holds at most 32 GiB
-	Heap   bool // take chunks from Go's heap, as systems without mmap do: for tests and the race detector
-	Brief  bool // Heap, in small chunks: for an arena that has one reader and is then left to the collector
+	Narrow    bool // every Ref fits 32 bits, and the arena holds at most 32 GiB
+	Heap      bool // take chunks from Go's heap, as systems without mmap do: for tests and the race detector
+	Temporary bool // Heap, in small chunks: for an arena that has one reader and is then left to the collector
 
 	// Background starts work that need not be waited for. Free uses it to unmap a very large slot,
 	// which takes a millisecond for every few megabytes. If it is nil, Free does that itself.
@@ -69,35 +61,35 @@ type Stats struct {
 }
 
 type chunk struct {
-	mem   unsafe.Pointer // nil when the chunk's number is free
-	heap  []byte         // keeps heap memory alive; nil when mapped
-	size  int            // bytes of a slot; of the whole when large
-	room  int            // bytes of all slots; when large, those to which it may grow, or 0
-	class uint16
-	huge  bool   // of memory in huge pages
-	used  uint32 // slots handed out
-	bump  uint32 // slots ever handed out; those above were never touched
-	free  uint32 // first free slot below bump, as granule offset + 1; 0 is none
-	prev  uint32 // neighbours in the class' list of chunks with room
-	next  uint32
+	mem      unsafe.Pointer // nil when the chunk's number is free
+	heap     []byte         // keeps heap memory alive; nil when mapped
+	size     int            // bytes of a slot; of the whole when large
+	capacity int            // bytes of all slots; for a large slot, the size to which it may grow, or 0
+	class    uint16
+	huge     bool   // its memory is in huge pages
+	used     uint32 // slots handed out
+	bump     uint32 // slots ever handed out; those above were never touched
+	free     uint32 // first free slot below bump, as granule offset + 1; 0 is none
+	prev     uint32 // neighbours in the class' list of chunks with free slots
+	next     uint32
 }
 
 // Arena is a set of chunks.
 type Arena struct {
-	o      Options
-	chunks []chunk                 // number 0 is never used
-	shown  atomic.Pointer[[]chunk] // chunks in its whole capacity, for Shared, which may run while chunks grows
-	spare  []uint32                // numbers of chunks given back
-	room   [classes]uint32
-	empty  [classes]uint32 // the one empty chunk kept; it is in the room list too
-	idle   int64           // bytes of the empty chunks that are kept; at most idleMax
-	hand   int             // the class whose empty chunk was given up last
+	o         Options
+	chunks    []chunk                 // number 0 is never used
+	published atomic.Pointer[[]chunk] // chunks in its whole capacity, for Shared, which may run while chunks grows
+	spare     []uint32                // ids of freed chunks
+	available [classes]uint32
+	empty     [classes]uint32 // the one empty chunk that is kept; it is also in the available list
+	idle      int64           // bytes of the empty chunks that are kept; at most idleMax
+	hand      int             // the class whose empty chunk was given up last
 
-	held  [classes]uint32 // chunks of each class
-	small pool            // of chunks in small pages
-	huge  pool            // of pairs of chunks in huge ones
-	lone  lone
-	stats Stats
+	chunkCount [classes]uint32 // number of chunks of each class
+	small      pool            // of chunks in small pages
+	huge       pool            // of pairs of chunks in huge ones
+	unpaired   unpairedChunks
+	stats      Stats
 
 	growing int // large slots that can grow
 }
@@ -112,7 +104,7 @@ func New(o Options) *Arena {
 func (a *Arena) setChunks(chunks []chunk) {
 	all := chunks[:cap(chunks)]
 	a.chunks = chunks
-	a.shown.Store(&all)
+	a.published.Store(&all)
 }
 
 // Alloc returns a slot of at least n bytes, n > 0. Its content is undefined.
@@ -121,7 +113,7 @@ func (a *Arena) Alloc(n int) Ref {
 		return a.allocLarge(n)
 	}
 	c := classOf(n)
-	id := a.room[c]
+	id := a.available[c]
 	if id == 0 {
 		id = a.newChunk(c)
 	}
@@ -150,7 +142,7 @@ func (a *Arena) Alloc(n int) Ref {
 	return Ref(id)<<chunkBits | Ref(at)
 }
 
-func (k *chunk) full() bool { return k.free == 0 && int(k.bump+1)*k.size > k.room }
+func (k *chunk) full() bool { return k.free == 0 && int(k.bump+1)*k.size > k.capacity }
 
 // mapped returns how much of a chunk was ever touched, in bytes.
 func (k *chunk) mapped() int64 { return int64(k.bump) * int64(k.size) }
@@ -181,34 +173,34 @@ func (a *Arena) Free(r Ref) {
 		return
 	}
 	if a.empty[k.class] != 0 {
-		a.giveBack(id)
+		a.releaseChunk(id)
 		return
 	}
 	a.empty[k.class] = id
 	for a.idle += k.mapped(); a.idle > idleMax; {
 		if a.hand = (a.hand + 1) % classes; a.empty[a.hand] != 0 {
 			a.idle -= a.chunks[a.empty[a.hand]].mapped()
-			a.giveBack(a.empty[a.hand])
+			a.releaseChunk(a.empty[a.hand])
 			a.empty[a.hand] = 0
 		}
 	}
 }
 
-// giveBack releases a chunk without slots in use.
-func (a *Arena) giveBack(id uint32) {
+// releaseChunk releases a chunk without slots in use.
+func (a *Arena) releaseChunk(id uint32) {
 	a.unlink(id)
 	a.stats.Mapped -= a.chunks[id].mapped()
 	a.drop(id)
 }
 
-// Pointer returns the address of a slot. It is good until the slot is freed.
+// Pointer returns the address of a slot. It is valid until the slot is freed.
 func (a *Arena) Pointer(r Ref) unsafe.Pointer {
 	return unsafe.Add(a.chunks[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
 }
 
-// Shared is Pointer for a goroutine that may run beside Alloc and Free of other slots. It takes one more load.
+// Shared is Pointer for a goroutine that may run concurrently with Alloc and Free of other slots. It takes one more load.
 func (a *Arena) Shared(r Ref) unsafe.Pointer {
-	return unsafe.Add((*a.shown.Load())[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
+	return unsafe.Add((*a.published.Load())[r>>chunkBits].mem, uintptr(r&(1<<chunkBits-1))*granule)
 }
 
 // Bytes returns the first n bytes of a slot, which must be that large.
@@ -216,8 +208,8 @@ func (a *Arena) Bytes(r Ref, n int) []byte {
 	return unsafe.Slice((*byte)(a.Pointer(r)), n)
 }
 
-// Room returns how many bytes a slot has.
-func (a *Arena) Room(r Ref) int { return a.chunks[r>>chunkBits].size }
+// Capacity returns the size of a slot in bytes.
+func (a *Arena) Capacity(r Ref) int { return a.chunks[r>>chunkBits].size }
 
 // Zeroed reports whether a slot of n bytes is all zeros when Alloc returns it.
 func Zeroed(n int) bool { return n > classMax }
@@ -248,8 +240,7 @@ func (a *Arena) Valid(r Ref) bool {
 	return at%uint32(k.size) == 0 && at/uint32(k.size) < k.bump
 }
 
-// Next returns the first slot behind r in the order of references, in use or free. From 0 it returns the first slot, and at the end 0. The caller
-// recognises free slots by their content: Free keeps all but the first four bytes.
+// Next returns the first slot after r in the order of references, whether in use or free. From 0 it returns the first slot, and at the end it returns 0. The caller recognises free slots by their content: Free preserves all but the first four bytes.
 func (a *Arena) Next(r Ref) Ref {
 	id, slot := uint32(r>>chunkBits), 0
 	if id != 0 && int(id) < len(a.chunks) && a.chunks[id].mem != nil && a.chunks[id].class != large {
@@ -284,7 +275,7 @@ func (a *Arena) Release() {
 
 func (a *Arena) allocLarge(n int) Ref {
 	size := Size(n)
-	id := a.number()
+	id := a.allocChunkID()
 	k := &a.chunks[id]
 	k.size, k.class, k.used, k.bump = size, large, 1, 1
 	a.mapChunk(k, size)
@@ -295,21 +286,21 @@ func (a *Arena) allocLarge(n int) Ref {
 }
 
 func (a *Arena) newChunk(class int) uint32 {
-	id := a.number()
+	id := a.allocChunkID()
 	k := &a.chunks[id]
-	k.size, k.class, k.room = sizeOf(class), uint16(class), chunkSize
-	k.huge = a.held[class] > 0
-	a.held[class]++
-	if a.o.Brief {
-		doubled := min((a.held[class]-1)/briefDouble, chunkBits)
-		k.room = max(min(briefChunk<<doubled, chunkSize), k.size)
+	k.size, k.class, k.capacity = sizeOf(class), uint16(class), chunkSize
+	k.huge = a.chunkCount[class] > 0
+	a.chunkCount[class]++
+	if a.o.Temporary {
+		doubled := min((a.chunkCount[class]-1)/temporaryDouble, chunkBits)
+		k.capacity = max(min(temporaryChunk<<doubled, chunkSize), k.size)
 	}
-	a.mapChunk(k, k.room)
+	a.mapChunk(k, k.capacity)
 	a.link(id)
 	return id
 }
 
-func (a *Arena) number() uint32 {
+func (a *Arena) allocChunkID() uint32 {
 	if n := len(a.spare); n > 0 {
 		id := a.spare[n-1]
 		a.spare = a.spare[:n-1]
@@ -326,8 +317,8 @@ func (a *Arena) drop(id uint32) {
 	k := &a.chunks[id]
 	a.unmapChunk(k)
 	if k.class != large {
-		a.held[k.class]--
-	} else if k.room > 0 {
+		a.chunkCount[k.class]--
+	} else if k.capacity > 0 {
 		a.growing--
 	}
 	a.chunks[id] = chunk{}
@@ -335,9 +326,9 @@ func (a *Arena) drop(id uint32) {
 }
 
 func (a *Arena) mapChunk(k *chunk, size int) {
-	if !a.o.Heap && !a.o.Brief {
+	if !a.o.Heap && !a.o.Temporary {
 		if k.class != large {
-			k.mem = a.cut(k.huge)
+			k.mem = a.allocChunk(k.huge)
 		} else if mem, err := mapMemory(size, false); err == nil {
 			k.mem = unsafe.Pointer(unsafe.SliceData(mem))
 		}
@@ -375,14 +366,14 @@ func unmapLarge(mapping []byte, size int) {
 	unmapMemory(mapping)
 }
 
-// link puts a chunk in front of its class' list of those with room.
+// link puts a chunk at the head of its class' list of chunks with free slots.
 func (a *Arena) link(id uint32) {
 	k := &a.chunks[id]
-	k.prev, k.next = 0, a.room[k.class]
+	k.prev, k.next = 0, a.available[k.class]
 	if k.next != 0 {
 		a.chunks[k.next].prev = id
 	}
-	a.room[k.class] = id
+	a.available[k.class] = id
 }
 
 func (a *Arena) unlink(id uint32) {
@@ -390,7 +381,7 @@ func (a *Arena) unlink(id uint32) {
 	if k.prev != 0 {
 		a.chunks[k.prev].next = k.next
 	} else {
-		a.room[k.class] = k.next
+		a.available[k.class] = k.next
 	}
 	if k.next != 0 {
 		a.chunks[k.next].prev = k.prev

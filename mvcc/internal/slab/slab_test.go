@@ -150,8 +150,8 @@ func TestHalfOfHugePage(t *testing.T) {
 	}
 	state := func(lone, vacant int, when string) {
 		t.Helper()
-		if len(a.lone.chunks) != lone || len(a.huge.vacant) != vacant {
-			t.Errorf("%s: %d chunks alone and %d pairs without memory, want %d and %d", when, len(a.lone.chunks), len(a.huge.vacant), lone, vacant)
+		if len(a.unpaired.chunks) != lone || len(a.huge.vacant) != vacant {
+			t.Errorf("%s: %d chunks alone and %d pairs without memory, want %d and %d", when, len(a.unpaired.chunks), len(a.huge.vacant), lone, vacant)
 		}
 	}
 	for i := range chunks {
@@ -233,7 +233,7 @@ func BenchmarkAllocFree(b *testing.B) {
 
 // A brief arena holds as much as any other: its chunks are small only as long as there are few.
 func TestLargeBriefArena(t *testing.T) {
-	a := New(Options{Narrow: true, Brief: true})
+	a := New(Options{Narrow: true, Temporary: true})
 	const slot, slots = 4 << 10, narrowChunks + 100
 	for i := range slots {
 		r := a.Alloc(slot)
@@ -252,8 +252,8 @@ func TestLargeBriefArena(t *testing.T) {
 	if i != slots || len(a.chunks) > slots/100 {
 		t.Errorf("%d slots in %d chunks, want %d in less than a hundredth as many", i, len(a.chunks), slots)
 	}
-	if small := New(Options{Brief: true}); small.Alloc(16) != 0 && small.chunks[1].room != briefChunk {
-		t.Errorf("the first chunk has %d bytes, want %d", small.chunks[1].room, briefChunk)
+	if small := New(Options{Temporary: true}); small.Alloc(16) != 0 && small.chunks[1].capacity != temporaryChunk {
+		t.Errorf("the first chunk has %d bytes, want %d", small.chunks[1].capacity, temporaryChunk)
 	}
 }
 

@@ -13,10 +13,10 @@ func Zeros(n int) []byte {
 	if n < chunkSize {
 		return make([]byte, n)
 	}
-	var room strings.Builder // allocates without clearing
-	room.Grow(n)
-	room.WriteByte(0)
-	b := unsafe.Slice(unsafe.StringData(room.String()), n)
+	var builder strings.Builder // allocates without clearing
+	builder.Grow(n)
+	builder.WriteByte(0)
+	b := unsafe.Slice(unsafe.StringData(builder.String()), n)
 	page := unix.Getpagesize()
 	from := int(-uintptr(unsafe.Pointer(&b[0])) % uintptr(page))
 	to := from + (n-from)/page*page

@@ -2,7 +2,7 @@ package raftlog
 
 import "testing"
 
-// TestSnapshotAgain: a snapshot that the log begins behind already takes no entry away when it is saved once more.
+// TestSnapshotAgain checks that saving a snapshot again, when the log already begins after it, removes no entry.
 func TestSnapshotAgain(t *testing.T) {
 	l := openOn(t, newDisk())
 	received := update(1, 1, 9)

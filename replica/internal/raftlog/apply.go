@@ -14,7 +14,7 @@ import (
 func (l *Log) apply(s *segment, offset int64, body []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.end = offset + total(int64(len(body)))
+	s.end = offset + recordSize(int64(len(body)))
 	l.seq++
 	var g *group
 	at := offset + recordHeaderLen
@@ -75,7 +75,7 @@ func (l *Log) applyItem(g *group, s *segment, at uint32, it item) error {
 		if !decodeWords(it.payload, &first, &last) || first == 0 || first > last+1 {
 			return errItem
 		}
-		g.limit(first, last)
+		g.setRange(first, last)
 		g.trimmed = false
 	case kindGone:
 		delete(l.groups, g.id)

@@ -11,8 +11,7 @@ const (
 	blocksMax = 1 << 20 // written at once
 )
 
-// blocks is the end of a segment that is written past the kernel's cache: in whole blocks, from aligned memory. The last block is partly full. It is
-// written again with the next record, as the cache would do it.
+// blocks buffers the end of a segment that is written with direct I/O: in whole blocks, from aligned memory. The last block is partly full. It is written again with the next record, as the page cache would do.
 //
 //	block 3 holds 100 bytes of record 7, and zeros; with record 8, of 5,000 bytes, blocks 3 and 4 are written: 100 bytes, 5,000, and zeros
 type blocks struct {
@@ -24,8 +23,7 @@ type blocks struct {
 // fits reports whether this many more bytes can be written at once.
 func (w *blocks) fits(more int) bool { return w.n%aio.Block+more <= blocksMax }
 
-// fill puts bytes behind those of the last block, and zeros behind them. It returns how many bytes had room. The previous content must have been
-// written.
+// fill appends bytes to those of the last block, and pads them with zeros. It returns how many bytes fit. The previous content must have been written.
 func (w *blocks) fill(b []byte) int {
 	full := w.n - w.n%aio.Block
 	tail := w.buf[full:w.n]
@@ -40,23 +38,23 @@ func (w *blocks) fill(b []byte) int {
 	copy(w.buf, tail)
 	n := copy(w.buf[w.n:], b)
 	w.n += n
-	clear(w.buf[w.n:len(w.whole())])
+	clear(w.buf[w.n:len(w.aligned())])
 	return n
 }
 
-// whole returns the blocks to write at offset at. They must not change until they are written.
-func (w *blocks) whole() []byte { return w.buf[:wholeBlocks(int64(w.n))] }
+// aligned returns the blocks to write at offset at. They must not change until they are written.
+func (w *blocks) aligned() []byte { return w.buf[:roundUpToBlock(int64(w.n))] }
 
 // write writes all of b.
 func (w *blocks) write(f vfs.File, b []byte) error {
 	for len(b) > 0 {
 		b = b[w.fill(b):]
-		if _, err := f.WriteAt(w.whole(), w.at); err != nil {
+		if _, err := f.WriteAt(w.aligned(), w.at); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// wholeBlocks rounds up.
-func wholeBlocks(n int64) int64 { return (n + aio.Block - 1) &^ (aio.Block - 1) }
+// roundUpToBlock rounds up.
+func roundUpToBlock(n int64) int64 { return (n + aio.Block - 1) &^ (aio.Block - 1) }

@@ -8,13 +8,13 @@ import (
 	"github.com/redoubt-db/redoubt/replica/aio"
 )
 
-// start begins a record.
-func (l *Log) start() error {
+// beginRecord begins a record.
+func (l *Log) beginRecord() error {
 	l.out.reset()
 	return l.failed
 }
 
-// fail notes that the log cannot be written any more.
+// fail records that the log cannot be written any more.
 func (l *Log) fail(err error) error {
 	if l.failed == nil {
 		l.failed = fmt.Errorf("raftlog: write %s: %w", l.dir, err)
@@ -25,16 +25,16 @@ func (l *Log) fail(err error) error {
 // commit writes the record if it is not empty, syncs it, and then applies it to memory.
 func (l *Log) commit() error { return l.commitTo(0) }
 
-// commitTo is commit. If ahead is not zero, the record holds the entries from ahead on and may be synced beside apply.
-func (l *Log) commitTo(ahead uint64) error {
+// commitTo is commit. If firstIndex is not zero, the record holds the entries from that index on and may be synced in the background.
+func (l *Log) commitTo(firstIndex uint64) error {
 	if l.out.empty() {
 		return nil
 	}
-	if err := l.beside.awaitSync(); err != nil {
+	if err := l.background.awaitSync(); err != nil {
 		return l.fail(err)
 	}
-	size := total(int64(len(l.out.body())))
-	if s := l.active(); s.end > s.begun && (s.end+size > l.segmentBytes || s.end+size > s.zeroed && l.spare.exists()) {
+	size := recordSize(int64(len(l.out.body())))
+	if s := l.active(); s.end > s.initialEnd && (s.end+size > l.segmentBytes || s.end+size > s.zeroed && l.spare.exists()) {
 		if err := l.rotate(); err != nil {
 			return l.fail(err)
 		}
@@ -42,10 +42,10 @@ func (l *Log) commitTo(ahead uint64) error {
 	s := l.active()
 	rec, err := l.out.seal(s.salt, l.seq+1, s.end)
 	if err == nil {
-		err = s.prepare(size, l.segmentBytes, l.zeros)
+		err = s.preallocate(size, l.segmentBytes, l.zeros)
 	}
 	if err == nil {
-		err = l.put(s, rec, ahead)
+		err = l.put(s, rec, firstIndex)
 	}
 	if err == nil {
 		err = l.apply(s, s.end, l.out.body())
@@ -58,32 +58,32 @@ func (l *Log) commitTo(ahead uint64) error {
 	return nil
 }
 
-// put writes a record and syncs it or, if ahead is not zero, starts to.
-func (l *Log) put(s *segment, rec []byte, ahead uint64) error {
-	began, before := time.Now(), l.beside.begun.Load()
-	err := l.putNow(s, rec, ahead)
-	if err == nil && l.beside.begun.Load() == before { // else beside.finish counts it
-		l.syncs.note(time.Since(began))
+// put writes a record and syncs it or, if firstIndex is not zero, may only start the sync.
+func (l *Log) put(s *segment, rec []byte, firstIndex uint64) error {
+	startTime, before := time.Now(), l.background.begun.Load()
+	err := l.putNow(s, rec, firstIndex)
+	if err == nil && l.background.begun.Load() == before { // otherwise backgroundSync.finish records the time
+		l.syncs.observe(time.Since(startTime))
 	}
 	return err
 }
 
-func (l *Log) putNow(s *segment, rec []byte, ahead uint64) error {
-	if s.atOnce(len(rec)) {
-		if ahead > 0 {
-			if under, err := l.beside.write(s, rec, ahead); under || err != nil {
+func (l *Log) putNow(s *segment, rec []byte, firstIndex uint64) error {
+	if s.fitsOneRequest(len(rec)) {
+		if firstIndex > 0 {
+			if started, err := l.background.write(s, rec, firstIndex); started || err != nil {
 				return err
 			}
 		}
-		if l.writer != nil && len(rec) >= writerLeast {
+		if l.writer != nil && len(rec) >= writerBytesMin {
 			return l.writeParked(s, rec)
 		}
 	}
 	if err := s.write(rec, s.end); err != nil {
 		return err
 	}
-	if ahead > 0 {
-		return l.beside.sync(s, ahead)
+	if firstIndex > 0 {
+		return l.background.sync(s, firstIndex)
 	}
 	return s.sync()
 }
@@ -91,8 +91,8 @@ func (l *Log) putNow(s *segment, rec []byte, ahead uint64) error {
 // writeParked writes and syncs a record while the goroutine is parked.
 func (l *Log) writeParked(s *segment, rec []byte) error {
 	s.blocks.fill(rec)
-	err := l.writer.WriteSync(s.out, s.blocks.whole(), s.blocks.at)
-	if errors.Is(err, aio.ErrNone) {
+	err := l.writer.WriteSync(s.out, s.blocks.aligned(), s.blocks.at)
+	if errors.Is(err, aio.ErrUnsupported) {
 		return s.writeFilled()
 	}
 	return err

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestPowerLoss cuts the power before any operation on the disk, in life after life of a log. Everything saved is there. The save under way is there
-// as a whole, or not at all.
+// TestPowerLoss cuts the power before each disk operation, over many restarts of a log. Everything saved survives. The save in progress survives completely or not at all.
 func TestPowerLoss(t *testing.T) {
 	lives := 300
 	if testing.Short() {
@@ -21,7 +20,7 @@ func TestPowerLoss(t *testing.T) {
 		if seed == 1 {
 			d.writer = new(diskWriter)
 		}
-		for life := range lives {
+		for run := range lives {
 			next, doing := live(t, r, m, d, 1+chance.IntN(60), chance)
 			with := m.clone()
 			if doing != nil {
@@ -30,11 +29,11 @@ func TestPowerLoss(t *testing.T) {
 			d = next
 			l, err := Open(d.options())
 			if err != nil {
-				t.Fatalf("seed %d, life %d: %v", seed, life, err)
+				t.Fatalf("seed %d, life %d: %v", seed, run, err)
 			}
 			if without := m.check(l, true); without != nil {
 				if err := with.check(l, true); err != nil {
-					t.Fatalf("seed %d, life %d: neither what was before (%v) nor what was to come (%v)", seed, life, without, err)
+					t.Fatalf("seed %d, life %d: neither what was before (%v) nor what was to come (%v)", seed, run, without, err)
 				}
 				m = with
 			}
@@ -83,7 +82,7 @@ func live(t *testing.T, r *random, m model, d *disk, cut int, chance *rand.Rand)
 func TestFailedDisk(t *testing.T) {
 	for fail := 1; fail < 250; fail++ {
 		r, m, d := newRandom(uint64(fail)), model{}, newDisk()
-		d.cached, d.late = fail%4 == 1, fail%4 == 2
+		d.cached, d.failsAtFirstWrite = fail%4 == 1, fail%4 == 2
 		if fail%8 < 4 {
 			d.writer = new(diskWriter)
 		}

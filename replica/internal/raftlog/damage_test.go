@@ -67,7 +67,7 @@ func recordsOf(t *testing.T, content []byte) []int64 {
 	s := &scanner{in: bytes.NewReader(content), size: int64(len(content)), salt: h.salt}
 	starts := []int64{segmentHeaderLen}
 	for seq := h.previous.seq + 1; ; seq++ {
-		rec, v, err := s.look(starts[len(starts)-1], seq)
+		rec, v, err := s.check(starts[len(starts)-1], seq)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +141,7 @@ func TestFlippedByte(t *testing.T) {
 	}
 }
 
-// TestLostPage clears pages in front of the last record.
+// TestLostPage clears pages before the last record.
 func TestLostPage(t *testing.T) {
 	d, m := written(t, 5, 60)
 	for name, n := range d.segments() {
@@ -159,7 +159,7 @@ func TestLostPage(t *testing.T) {
 	}
 }
 
-// TestTornTail leaves of the last record what a power loss may leave: its front, followed by the end of the file or by zeros, or any of its sectors.
+// TestTornTail leaves as much of the last record as a power loss may: a prefix followed by the end of the file or by zeros, or any subset of its sectors.
 func TestTornTail(t *testing.T) {
 	chance := rand.New(rand.NewPCG(5, 6))
 	for seed := range uint64(8) {

@@ -31,18 +31,18 @@ type disk struct {
 	synced map[string]*node // the synced content of directories
 	dirs   map[string]bool
 
-	changes int                    // operations so far that changed something
-	syncs   int                    // of files, so far
-	before  func(change int) error // called before each of them
-	written int64
-	cached  bool        // files cannot be written past the kernel's cache
-	writer  *diskWriter // nil: none
-	late    bool        // and that shows only at the first write
+	changes           int                    // operations so far that changed something
+	syncs             int                    // of files, so far
+	before            func(change int) error // called before each of them
+	written           int64
+	cached            bool        // files do not support direct I/O
+	writer            *diskWriter // nil: none
+	failsAtFirstWrite bool        // and that shows only at the first write
 }
 
 type node struct {
 	data, synced []byte
-	direct       bool // written past the kernel's cache
+	direct       bool // written with direct I/O
 }
 
 // options are those of a log on a disk. Its segments are small.
@@ -220,7 +220,7 @@ func (f *file) ReadAt(b []byte, at int64) (int, error) {
 func (f *file) WriteAt(b []byte, at int64) (int, error) {
 	f.d.mu.Lock()
 	defer f.d.mu.Unlock()
-	if err := f.n.mayWrite(b, at, f.d.late); err != nil {
+	if err := f.n.mayWrite(b, at, f.d.failsAtFirstWrite); err != nil {
 		return 0, err
 	}
 	if err := f.d.change(); err != nil {
@@ -234,10 +234,10 @@ func (f *file) WriteAt(b []byte, at int64) (int, error) {
 }
 
 // mayWrite returns the errors of a file that is written directly.
-func (n *node) mayWrite(b []byte, at int64, late bool) error {
+func (n *node) mayWrite(b []byte, at int64, failsAtFirstWrite bool) error {
 	address := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
 	switch {
-	case n.direct && (late || (uintptr(len(b))|uintptr(at)|address)%aio.Block > 0):
+	case n.direct && (failsAtFirstWrite || (uintptr(len(b))|uintptr(at)|address)%aio.Block > 0):
 		return &os.PathError{Op: "write", Err: syscall.EINVAL}
 	case at > int64(len(n.data)):
 		return errors.New("a write behind the end of the file")

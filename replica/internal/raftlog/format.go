@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 )
 
-// Sizes of the format. They and the kinds of items are for ever; see the package comment for what they mean.
+// Sizes of the format. They and the kinds of items never change; see the package comment for what they mean.
 const (
 	format = 1
 
@@ -30,7 +30,7 @@ const magic = "RDBTRAFT"
 type kind uint8
 
 const (
-	kindReplica   kind = 1 // the shard and replica of the items behind it
+	kindReplica   kind = 1 // the shard and replica of the following items
 	kindState     kind = 2 // term, vote and commit index
 	kindEntry     kind = 3
 	kindBootstrap kind = 4 // raftpb.Bootstrap
@@ -42,16 +42,16 @@ const (
 // link says how a segment continues the one before it.
 type link struct {
 	salt uint64 // of the segment before
-	end  int64  // end of its last record that counts
+	end  int64  // end of its last valid record
 	seq  uint64 // number of that record
 }
 
 // segmentHeader begins a segment.
 type segmentHeader struct {
-	number   uint64
-	salt     uint64 // repeated in every record, so that bytes of another segment are never read as records of this one
-	previous link
-	made     int64 // end of the records written when it was created; 0 in segments of development versions
+	number     uint64
+	salt       uint64 // repeated in every record, so that bytes of another segment are never read as records of this one
+	previous   link
+	initialEnd int64 // end of the records written when it was created; 0 in segments of development versions
 }
 
 // encode returns the header as it is in the file:
@@ -61,14 +61,14 @@ func (h segmentHeader) encode() []byte {
 	b := make([]byte, segmentHeaderLen)
 	copy(b, magic)
 	binary.LittleEndian.PutUint32(b[8:], format)
-	for i, v := range []uint64{h.number, h.salt, h.previous.salt, uint64(h.previous.end), h.previous.seq, uint64(h.made)} {
+	for i, v := range []uint64{h.number, h.salt, h.previous.salt, uint64(h.previous.end), h.previous.seq, uint64(h.initialEnd)} {
 		binary.LittleEndian.PutUint64(b[16+8*i:], v)
 	}
 	binary.LittleEndian.PutUint32(b[12:], headerSum(b))
 	return b
 }
 
-// headerSum is the checksum of a segment's header with the place of the checksum left out.
+// headerSum is the checksum of a segment's header, without the checksum field.
 func headerSum(b []byte) uint32 {
 	return notZero(crc32.Update(checksum(b[:12]), castagnoli, b[16:segmentHeaderLen]))
 }
@@ -82,7 +82,7 @@ func decodeSegmentHeader(b []byte) (h segmentHeader, err error) {
 	}
 	h.number, h.salt = binary.LittleEndian.Uint64(b[16:]), binary.LittleEndian.Uint64(b[24:])
 	h.previous = link{binary.LittleEndian.Uint64(b[32:]), int64(binary.LittleEndian.Uint64(b[40:])), binary.LittleEndian.Uint64(b[48:])}
-	h.made = int64(binary.LittleEndian.Uint64(b[56:]))
+	h.initialEnd = int64(binary.LittleEndian.Uint64(b[56:]))
 	return h, nil
 }
 
@@ -114,8 +114,8 @@ func decodeRecordHeader(b []byte, salt uint64) (h recordHeader, ok bool) {
 	return h, h.salt == salt && h.body <= bodyMax && h.sum == notZero(checksum(b[:28]))
 }
 
-// total returns the bytes that a record with a body of that length takes in the file.
-func total(body int64) int64 {
+// recordSize returns the bytes that a record with a body of that length takes in the file.
+func recordSize(body int64) int64 {
 	return (recordHeaderLen + body + recordTrailerLen + recordAlign - 1) &^ (recordAlign - 1)
 }
 
@@ -126,7 +126,7 @@ type item struct {
 	kind    kind
 	payload []byte
 	sum     uint32
-	sound   bool // the checksum is right
+	valid   bool // the checksum is right
 }
 
 // nextItem returns the first item of b, or false if there is none.
@@ -140,7 +140,7 @@ func nextItem(b []byte) (it item, length int, ok bool) {
 	}
 	length = itemHeaderLen + int(n)
 	it = item{kind: kind(b[4]), payload: b[itemHeaderLen:length], sum: binary.LittleEndian.Uint32(b[8:])}
-	it.sound = b[5] == 0 && b[6] == 0 && b[7] == 0 && it.sum == itemSum(b[:length])
+	it.valid = b[5] == 0 && b[6] == 0 && b[7] == 0 && it.sum == itemSum(b[:length])
 	return it, length, true
 }
 
@@ -154,7 +154,7 @@ func bodySum(header, body []byte, check bool) (sum uint32, ok bool) {
 	sum = checksum(header[recordHeaderLen-4 : recordHeaderLen])
 	for len(body) > 0 {
 		it, n, ok := nextItem(body)
-		if !ok || check && !it.sound {
+		if !ok || check && !it.valid {
 			return 0, false
 		}
 		sum = crc32.Update(sum, castagnoli, body[8:itemHeaderLen])

@@ -75,7 +75,7 @@ func sealSegment(b []byte) {
 	binary.LittleEndian.PutUint32(b[12:], headerSum(b))
 	for b = b[segmentHeaderLen:]; len(b) >= recordHeaderLen; {
 		h, _ := decodeRecordHeader(b, 0)
-		size := total(int64(h.body))
+		size := recordSize(int64(h.body))
 		if size > int64(len(b)) {
 			return
 		}

@@ -16,19 +16,19 @@ type group struct {
 	snapshot  []byte // of the newest one; nil if there is none
 	snapIndex uint64
 
-	saved pb.State // what is on disk
-	held  pb.State // a newer one that waits for the next record; empty if there is none
+	saved    pb.State // what is on disk
+	deferred pb.State // a newer state that waits for the next record; empty if there is none
 
 	// The live entries are those from first to last; none if last is below first.
 	first, last uint64
-	spans       []span // where they lie, ascending and without a gap
+	spans       []span // where they are stored, ascending and without a gap
 	missing     uint64 // entries up to here lie in segments that were dropped
 	trimmed     bool   // first moved, and no record says so yet
 
-	changes []uint64 // indexes of changes of the membership above saved.Commit, ascending
+	configChanges []uint64 // indexes of changes of the membership above saved.Commit, ascending
 }
 
-// span is entries in one segment: offsets[i] is where that of index first+i lies.
+// span is a run of entries in one segment: offsets[i] is the offset of the entry with index first+i.
 type span struct {
 	seg     *segment
 	first   uint64
@@ -40,7 +40,7 @@ func (s span) last() uint64 { return s.first + uint64(len(s.offsets)) - 1 }
 // clone returns a copy that shares nothing that changes.
 func (g *group) clone() *group {
 	c := *g
-	c.changes = slices.Clone(g.changes)
+	c.configChanges = slices.Clone(g.configChanges)
 	c.spans = slices.Clone(g.spans)
 	for i := range c.spans {
 		c.spans[i].offsets = slices.Clone(c.spans[i].offsets)
@@ -50,13 +50,13 @@ func (g *group) clone() *group {
 
 // newest is the newest state that the log was given.
 func (g *group) newest() pb.State {
-	if !pb.IsEmptyState(g.held) {
-		return g.held
+	if !pb.IsEmptyState(g.deferred) {
+		return g.deferred
 	}
 	return g.saved
 }
 
-// append notes where an entry lies. It replaces the log from its index on.
+// append records where an entry is stored. It replaces the log from its index on.
 func (g *group) append(seg *segment, index uint64, offset uint32, typ pb.EntryType) error {
 	if index < g.first || index > g.last+1 || index == 0 {
 		return fmt.Errorf("raftlog: entry %d is saved in a log from %d to %d", index, g.first, g.last)
@@ -71,7 +71,7 @@ func (g *group) append(seg *segment, index uint64, offset uint32, typ pb.EntryTy
 	s.offsets = append(s.offsets, offset)
 	g.last = index
 	if typ == pb.ConfigChangeEntry && index > g.saved.Commit {
-		g.changes = append(g.changes, index)
+		g.configChanges = append(g.configChanges, index)
 	}
 	return nil
 }
@@ -87,11 +87,11 @@ func (g *group) truncate(last uint64) {
 		g.spans = g.spans[:n-1]
 	}
 	g.last, g.missing = last, min(g.missing, last)
-	g.changes = slices.DeleteFunc(g.changes, func(i uint64) bool { return i > last })
+	g.configChanges = slices.DeleteFunc(g.configChanges, func(i uint64) bool { return i > last })
 }
 
-// limit makes first and last the limits of the log. If they reach beyond what is there, what lacks is said to be missing.
-func (g *group) limit(first, last uint64) {
+// setRange makes first and last the bounds of the log. Entries in that range that are not stored are marked as missing.
+func (g *group) setRange(first, last uint64) {
 	switch {
 	case last < g.last:
 		g.truncate(last)
@@ -104,17 +104,17 @@ func (g *group) limit(first, last uint64) {
 		keep++
 	}
 	g.spans = slices.Delete(g.spans, 0, keep)
-	g.changes = slices.DeleteFunc(g.changes, func(i uint64) bool { return i < first })
+	g.configChanges = slices.DeleteFunc(g.configChanges, func(i uint64) bool { return i < first })
 }
 
-// setSaved notes what state is on disk, which is the newest.
+// setSaved records the state that is on disk, which is the newest.
 func (g *group) setSaved(s pb.State) {
-	g.saved, g.held = s, pb.State{}
-	g.changes = slices.DeleteFunc(g.changes, func(i uint64) bool { return i <= s.Commit })
+	g.saved, g.deferred = s, pb.State{}
+	g.configChanges = slices.DeleteFunc(g.configChanges, func(i uint64) bool { return i <= s.Commit })
 }
 
-// lacks tells whether live entries are not in any segment.
-func (g *group) lacks() bool { return g.first <= g.last && g.missing >= g.first }
+// hasMissing reports whether some live entries are not in any segment.
+func (g *group) hasMissing() bool { return g.first <= g.last && g.missing >= g.first }
 
 // oldest returns the first segment that holds a live entry, nil if none does.
 func (g *group) oldest() *segment {
@@ -124,13 +124,10 @@ func (g *group) oldest() *segment {
 	return g.spans[0].seg
 }
 
-// spares tells whether an update does not have to be on disk before the next message: it moves the commit index at most, over no change
-// of the membership.
+// canDefer reports whether an update need not be on disk before the next message: at most it advances the commit index, and not past a membership change.
 //
-// Raft finds the commit index again after a restart (Ongaro's thesis, section 3.8). But which members there are is
-// told by the entries that are known to be committed, and a node that sees a membership two changes old may find itself
-// a quorum alone.
-func (g *group) spares(u *pb.Update) bool {
+// Raft recovers the commit index after a restart (Ongaro's thesis, section 3.8). But the membership is determined by the entries that are known to be committed, and a node whose membership is two changes old may consider itself a quorum.
+func (g *group) canDefer(u *pb.Update) bool {
 	switch {
 	case len(u.EntriesToSave) > 0 || !pb.IsEmptySnapshot(u.Snapshot):
 		return false
@@ -139,11 +136,11 @@ func (g *group) spares(u *pb.Update) bool {
 	case pb.IsEmptyState(g.saved) || u.State.Term != g.saved.Term || u.State.Vote != g.saved.Vote:
 		return false
 	}
-	return len(g.changes) == 0 || g.changes[0] > u.State.Commit
+	return len(g.configChanges) == 0 || g.configChanges[0] > u.State.Commit
 }
 
-// plain reports whether an update holds only entries, and none that changes the term or the members.
-func (g *group) plain(u *pb.Update) bool {
+// onlyEntries reports whether an update holds only entries, and none that changes the term or the members.
+func (g *group) onlyEntries(u *pb.Update) bool {
 	if len(u.EntriesToSave) == 0 || !pb.IsEmptySnapshot(u.Snapshot) {
 		return false
 	}

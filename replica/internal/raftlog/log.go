@@ -19,7 +19,7 @@ const defaultSegmentBytes = 16 << 20
 
 // Errors of opening a log.
 var (
-	// ErrDamaged means that acknowledged writes are lost, or cannot be told from others.
+	// ErrDamaged means that acknowledged writes are lost, or cannot be distinguished from others.
 	ErrDamaged = errors.New("raftlog: the Raft log is damaged")
 	// ErrNewer means that a newer version wrote the log.
 	ErrNewer = errors.New("raftlog: the Raft log was written by a newer version; start that version instead")
@@ -48,18 +48,16 @@ type Options struct {
 }
 
 // Writer writes blocks to a vfs.File. It returns when they, and everything written before, are on the disk; see aio.Parked. There is one call at a
-// time. If the error is aio.ErrNone, nothing was written.
+// time. If the error is aio.ErrUnsupported, nothing was written.
 type Writer interface {
 	WriteSync(file any, blocks []byte, offset int64) error
 	Close()
 }
 
-// writerLeast is the size in bytes from which a record goes to the Writer. Shorter records come from single clients, and calls that wait are quicker
-// for them.
-const writerLeast = 1 << 10
+// writerBytesMin is the size from which a record goes to the Writer. Shorter records come from single clients, and blocking calls are faster for them.
+const writerBytesMin = 1 << 10
 
-// Log is a log of Raft. Any goroutine may call its methods; those that write exclude each other. After one of them failed to write, all fail: the
-// content of the disk is unknown then, and only a restart finds it out.
+// Log is a Raft log. Any goroutine may call its methods; those that write exclude each other. After one write has failed, all fail: the content of the disk is then unknown, and only a restart can determine it.
 type Log struct {
 	fs           vfs.FS
 	dir          string
@@ -72,18 +70,18 @@ type Log struct {
 	files   sync.RWMutex // shared by readers of files; held to remove some
 	mu      sync.RWMutex // guards the fields below when they change; a goroutine that holds writing may read them
 
-	groups   map[raftio.NodeInfo]*group
-	segments []*segment // ascending; the last one is written
-	seq      uint64     // of the last record
-	failed   error      // guarded by writing
-	out      builder    // guarded by writing, as zeros are
-	zeros    []byte
-	beside   beside
-	syncs    syncs
-	spare    spare
-	run      func(work func())
-	pause    func(time.Duration)
-	plans    sync.Pool // of *plan
+	groups     map[raftio.NodeInfo]*group
+	segments   []*segment // ascending; the last one is written
+	seq        uint64     // of the last record
+	failed     error      // guarded by writing
+	out        builder    // guarded by writing, as zeros are
+	zeros      []byte
+	background backgroundSync
+	syncs      syncHistogram
+	spare      spare
+	run        func(work func())
+	pause      func(time.Duration)
+	plans      sync.Pool // of *plan
 }
 
 var _ raftio.ILogDB = (*Log)(nil)
@@ -110,8 +108,8 @@ func (l *Log) group(shard, replica uint64) *group {
 	return g
 }
 
-// sorted returns all groups in the order of their ids.
-func (l *Log) sorted() []*group {
+// sortedGroups returns all groups in the order of their ids.
+func (l *Log) sortedGroups() []*group {
 	all := make([]*group, 0, len(l.groups))
 	for _, g := range l.groups {
 		all = append(all, g)
@@ -129,13 +127,13 @@ func (l *Log) Close() error {
 	if errors.Is(l.failed, errClosed) {
 		return nil
 	}
-	err := l.beside.awaitSync()
+	err := l.background.awaitSync()
 	if err == nil {
-		err = l.start()
+		err = l.beginRecord()
 	}
 	if err == nil {
-		for _, g := range l.sorted() {
-			l.stageHeld(g)
+		for _, g := range l.sortedGroups() {
+			l.stageDeferred(g)
 		}
 		err = l.commit()
 	}

@@ -250,8 +250,8 @@ func (r *random) entry(index, term uint64) pb.Entry {
 func (r *random) committing(g *modelGroup) pb.State {
 	state := g.state
 	state.Term = max(1, state.Term)
-	if room := g.last() - min(g.last(), state.Commit); room > 0 {
-		state.Commit += r.Uint64N(room + 1)
+	if uncommitted := g.last() - min(g.last(), state.Commit); uncommitted > 0 {
+		state.Commit += r.Uint64N(uncommitted + 1)
 	}
 	return state
 }
@@ -292,7 +292,7 @@ func openOn(t *testing.T, d *disk) *Log {
 func TestModel(t *testing.T) {
 	for seed := range uint64(6) {
 		r, m, d := newRandom(seed), model{}, newDisk()
-		d.cached, d.late = seed == 1, seed == 2
+		d.cached, d.failsAtFirstWrite = seed == 1, seed == 2
 		if seed > 3 {
 			d.writer = new(diskWriter)
 		}
@@ -348,17 +348,17 @@ func (r *random) read(t *testing.T, l *Log, m model) {
 // adopt copies the commit index, and the first indexes, from a log that may have lost them.
 func (m model) adopt(l *Log) {
 	for id, g := range m {
-		held := l.groups[id]
-		if held == nil {
+		stored := l.groups[id]
+		if stored == nil {
 			continue
 		}
-		if !pb.IsEmptyState(held.saved) {
-			g.state.Commit, g.durable = held.saved.Commit, held.saved.Commit
+		if !pb.IsEmptyState(stored.saved) {
+			g.state.Commit, g.durable = stored.saved.Commit, stored.saved.Commit
 		}
-		if held.first < g.first {
-			back, _, err := l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, held.first, g.first, math.MaxUint64)
-			if err == nil && uint64(len(back)) == g.first-held.first {
-				g.first, g.entries = held.first, append(back, g.entries...)
+		if stored.first < g.first {
+			back, _, err := l.IterateEntries(nil, 0, id.ShardID, id.ReplicaID, stored.first, g.first, math.MaxUint64)
+			if err == nil && uint64(len(back)) == g.first-stored.first {
+				g.first, g.entries = stored.first, append(back, g.entries...)
 			}
 		}
 	}

@@ -20,7 +20,7 @@ func Open(o Options) (*Log, error) {
 	}
 	if o.Direct == nil {
 		o.Direct = aio.Direct
-		if err := o.park(); err != nil {
+		if err := o.setDefaultWriter(); err != nil {
 			return nil, err
 		}
 	}
@@ -31,8 +31,8 @@ func Open(o Options) (*Log, error) {
 		o.SegmentBytes = defaultSegmentBytes
 	}
 	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, direct: o.Direct, writer: o.Writer, run: o.Run, pause: o.Pause, groups: map[raftio.NodeInfo]*group{}, zeros: aio.Aligned(zeroBuffer)}
-	l.beside.syncs = &l.syncs
-	l.plans.New = func() any { return new(plan) }
+	l.background.syncs = &l.syncs
+	l.plans.New = func() any { return new(readPlan) }
 	if err := l.open(); err != nil {
 		if l.writer != nil {
 			l.writer.Close()
@@ -42,8 +42,8 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// park sets the default Writer, if this system has one.
-func (o *Options) park() error {
+// setDefaultWriter sets the default Writer, if this system has one.
+func (o *Options) setDefaultWriter() error {
 	if o.Writer != nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (o *Options) park() error {
 	switch {
 	case err == nil:
 		o.Writer = w
-	case !errors.Is(err, aio.ErrNone):
+	case !errors.Is(err, aio.ErrUnsupported):
 		return err
 	}
 	return nil
@@ -68,7 +68,7 @@ func (l *Log) open() error {
 	if err := r.replay(); err != nil {
 		return err
 	}
-	if err := r.complete(); err != nil {
+	if err := r.checkComplete(); err != nil {
 		return err
 	}
 	if err := l.sweep(r.unfinished); err != nil {

@@ -78,14 +78,12 @@ const (
 	readMin = 4 << 10 // bytes read at least, if there are as many
 	readMax = 1 << 20 // and at most, unless an entry is longer
 
-	// entriesMax bounds the bytes of entries returned at once, though dragonboat asks for 64 MiB. A leader sends the missing entries again for each
-	// answer to a heartbeat, until the member has received some. A member that was paused answers hundreds of heartbeats at once. A leader that read
-	// 64 MiB for each of them would lose its place.
+	// entriesMax bounds the bytes of entries returned at once, although dragonboat asks for 64 MiB. A leader resends the missing entries for each heartbeat response, until the member has received some. A member that was paused answers hundreds of heartbeats at once. A leader that read 64 MiB for each of them would lose its leadership.
 	entriesMax = 1 << 20
 )
 
-// plan holds the offsets of some entries in one segment, and the bytes read.
-type plan struct {
+// readPlan holds the offsets of some entries in one segment, and the bytes read.
+type readPlan struct {
 	seg     *segment
 	offsets []uint32
 	end     int64 // of the segment's records
@@ -93,35 +91,33 @@ type plan struct {
 	at      int64 // offset of buf
 }
 
-// IterateEntries appends the entries from low to before high to ents, and their sizes to size. It stops behind the entry with which size exceeds
-// maxSize, or entriesMax. In the second case it reports a size above maxSize, since the caller then knows that there are more. If maxSize is the
-// largest number, all entries are returned.
+// IterateEntries appends the entries in [low, high) to ents, and adds their sizes to size. It stops after the entry with which size exceeds maxSize or entriesMax. In the second case it reports a size above maxSize, so that the caller knows that there are more. If maxSize is math.MaxUint64, all entries are returned.
 func (l *Log) IterateEntries(
 	ents []pb.Entry, size, shard, replica, low, high, maxSize uint64,
 ) ([]pb.Entry, uint64, error) {
-	most := maxSize
+	limit := maxSize
 	if maxSize < math.MaxUint64 {
-		most = min(maxSize, entriesMax)
+		limit = min(maxSize, entriesMax)
 	}
-	if err := l.beside.awaitSync(); err != nil { // an entry that is being written may not be in the file yet
+	if err := l.background.awaitSync(); err != nil { // an entry that is being written may not be in the file yet
 		return nil, 0, err
 	}
 	l.files.RLock()
 	defer l.files.RUnlock()
-	p := l.plans.Get().(*plan)
+	p := l.plans.Get().(*readPlan)
 	defer l.putBack(p)
 	for id := raftio.GetNodeInfo(shard, replica); low < high && l.locate(p, id, low, high); {
 		for _, offset := range p.offsets {
-			payload, err := l.item(p, int64(offset), int64(min(most-min(size, most), readMax)))
+			payload, err := l.item(p, int64(offset), int64(min(limit-min(size, limit), readMax)))
 			if err != nil {
 				return nil, 0, err
 			}
 			e, ok := decodeEntry(payload)
 			if !ok || e.Index != low {
-				return nil, 0, p.broken(int64(offset))
+				return nil, 0, p.damagedAt(int64(offset))
 			}
 			ents, size, low = append(ents, e), size+uint64(e.SizeUpperLimit()), low+1
-			if size > most {
+			if size > limit {
 				return ents, max(size, maxSize+1), nil
 			}
 		}
@@ -130,7 +126,7 @@ func (l *Log) IterateEntries(
 }
 
 // locate plans the read of the entries from low on that lie in one segment. It is false if there is none.
-func (l *Log) locate(p *plan, id raftio.NodeInfo, low, high uint64) bool {
+func (l *Log) locate(p *readPlan, id raftio.NodeInfo, low, high uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	g := l.groups[id]
@@ -153,7 +149,7 @@ func (l *Log) locate(p *plan, id raftio.NodeInfo, low, high uint64) bool {
 }
 
 // putBack keeps a plan for the next read, without an unusually large buffer.
-func (l *Log) putBack(p *plan) {
+func (l *Log) putBack(p *readPlan) {
 	if cap(p.buf) > 2*readMax {
 		p.buf = nil
 	}
@@ -161,14 +157,14 @@ func (l *Log) putBack(p *plan) {
 	l.plans.Put(p)
 }
 
-// item returns the payload of the entry at an offset. It is good until the next call. It reads at least ahead bytes, or as many as the entry has.
-func (l *Log) item(p *plan, offset, want int64) ([]byte, error) {
+// item returns the payload of the entry at an offset, which is valid until the next call. It reads at least want bytes, or as many as the entry has.
+func (l *Log) item(p *readPlan, offset, want int64) ([]byte, error) {
 	want = max(want, readMin)
 	for range 3 { // the first read may not reach the entry, and the second not its end
 		if skip := offset - p.at; skip >= 0 && skip+itemHeaderLen <= int64(len(p.buf)) {
 			b := p.buf[skip:]
 			if it, _, whole := nextItem(b); whole {
-				if !it.sound || it.kind != kindEntry {
+				if !it.valid || it.kind != kindEntry {
 					break
 				}
 				return it.payload, nil
@@ -186,9 +182,9 @@ func (l *Log) item(p *plan, offset, want int64) ([]byte, error) {
 			return nil, fmt.Errorf("raftlog: read %s: %w", p.seg.path, err)
 		}
 	}
-	return nil, p.broken(offset)
+	return nil, p.damagedAt(offset)
 }
 
-func (p *plan) broken(offset int64) error {
+func (p *readPlan) damagedAt(offset int64) error {
 	return fmt.Errorf("%w: %s holds other bytes at offset %d than were written", ErrDamaged, p.seg.path, offset)
 }

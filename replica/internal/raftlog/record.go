@@ -13,7 +13,7 @@ const keepBuffer = 1 << 20
 
 // builder makes a record.
 type builder struct {
-	buf []byte // room for the header, then the items
+	buf []byte // space for the header, then the items
 	at  int    // where the open item begins
 }
 
@@ -35,7 +35,7 @@ func (b *builder) empty() bool { return len(b.buf) <= recordHeaderLen }
 // body is the items.
 func (b *builder) body() []byte { return b.buf[recordHeaderLen:] }
 
-// grow makes room for n bytes at once.
+// grow ensures capacity for n more bytes.
 func (b *builder) grow(n int) {
 	if need := len(b.buf) + n; need > cap(b.buf) {
 		grown := make([]byte, len(b.buf), need+need/4)
@@ -89,7 +89,7 @@ func (b *builder) seal(salt, seq uint64, offset int64) ([]byte, error) {
 	if body > bodyMax {
 		return nil, fmt.Errorf("raftlog: a record of %d bytes, at most %d are allowed", body, bodyMax)
 	}
-	size := int(total(int64(body)))
+	size := int(recordSize(int64(body)))
 	b.grow(size - len(b.buf))
 	rec := b.buf[:size]
 	clear(rec[recordHeaderLen+body:])

@@ -27,8 +27,7 @@ type recovery struct {
 	tail *builder
 }
 
-// list finds the segments. They are removed from the front, but after a loss of power any of the removals may be missing. So segments in front of a
-// gap are leftovers. If they are not, entries will be missing.
+// list finds the segments. They are removed oldest first, but after a power loss any of the removals may be undone. So segments before a gap are leftovers. If they are not, entries will be missing.
 func (l *Log) list() (*recovery, error) {
 	names, err := l.fs.List(l.dir)
 	if err != nil {
@@ -133,7 +132,7 @@ func (r *recovery) segment(i int, s *segment, in *scanner) error {
 func (r *recovery) records(i int, s *segment, in *scanner, end int64) (int64, error) {
 	offset := int64(segmentHeaderLen)
 	for offset < end {
-		rec, v, err := in.look(offset, r.l.seq+1)
+		rec, v, err := in.check(offset, r.l.seq+1)
 		if err != nil {
 			return offset, err
 		}
@@ -148,11 +147,11 @@ func (r *recovery) records(i int, s *segment, in *scanner, end int64) (int64, er
 	return offset, nil
 }
 
-// newest reads the newest segment, which may end anywhere behind its head.
+// newest reads the newest segment, which may end anywhere after its head.
 func (r *recovery) newest(i int, s *segment, in *scanner) error {
 	r.last = s
 	offset := int64(segmentHeaderLen)
-	made := max(r.headers[i].made, segmentHeaderLen+1) // the head at least
+	initialEnd := max(r.headers[i].initialEnd, segmentHeaderLen+1) // the head at least
 	for {
 		rec, v, err := in.next(offset, r.l.seq+1+r.pending())
 		switch {
@@ -167,7 +166,7 @@ func (r *recovery) newest(i int, s *segment, in *scanner) error {
 		if err := r.applyTail(); err != nil {
 			return err
 		}
-		if offset < made {
+		if offset < initialEnd {
 			err = r.apply(i, s, rec)
 		} else {
 			r.tail.reset()
@@ -205,22 +204,22 @@ func (r *recovery) apply(i int, s *segment, rec record) error {
 	return fmt.Errorf("%w: %w", r.damaged(i, rec.offset), err)
 }
 
-// complete fails if live entries are in no segment. It applies the tail to a copy of all groups, since the tail counts but must be written again
+// checkComplete fails if live entries are in no segment. It applies the tail to a copy of all groups, since the tail counts but must be written again
 // before it is applied.
-func (r *recovery) complete() error {
-	trial := &recovery{l: &Log{fs: r.l.fs, dir: r.l.dir, groups: map[raftio.NodeInfo]*group{}}, numbers: r.numbers, last: r.last, tail: r.tail}
+func (r *recovery) checkComplete() error {
+	scratch := &recovery{l: &Log{fs: r.l.fs, dir: r.l.dir, groups: map[raftio.NodeInfo]*group{}}, numbers: r.numbers, last: r.last, tail: r.tail}
 	for id, g := range r.l.groups {
-		trial.l.groups[id] = g.clone()
+		scratch.l.groups[id] = g.clone()
 	}
 	if r.last != nil {
 		end := r.last.end
 		defer func() { r.last.end = end }()
 	}
-	if err := trial.applyTail(); err != nil {
+	if err := scratch.applyTail(); err != nil {
 		return err
 	}
-	for _, g := range trial.l.sorted() {
-		if g.lacks() {
+	for _, g := range scratch.l.sortedGroups() {
+		if g.hasMissing() {
 			return fmt.Errorf("%w: %s does not hold the entries from %d to %d any more; restore the data directory from a copy",
 				ErrDamaged, r.l.dir, g.first, min(g.missing, g.last))
 		}
@@ -235,17 +234,17 @@ func (r *recovery) damaged(i int, offset int64) error {
 		paths = append(paths, r.l.fs.PathJoin(r.l.dir, segmentName(number)))
 	}
 	broken := fmt.Errorf("%w: %s holds other bytes than were written at offset %d", ErrDamaged, paths[0], offset)
-	var way string
+	var remedy string
 	switch {
 	case offset > segmentHeaderLen && len(paths) == 1:
-		way = fmt.Sprintf("cutting the file to %d bytes", offset)
+		remedy = fmt.Sprintf("cutting the file to %d bytes", offset)
 	case offset > segmentHeaderLen:
-		way = fmt.Sprintf("removing %s and cutting the file to %d bytes", strings.Join(paths[1:], ", "), offset)
+		remedy = fmt.Sprintf("removing %s and cutting the file to %d bytes", strings.Join(paths[1:], ", "), offset)
 	case i > 0:
-		way = "removing " + strings.Join(paths, ", ")
+		remedy = "removing " + strings.Join(paths, ", ")
 	default: // the beginning of the log is gone
 		return fmt.Errorf("%w; restore the data directory from a copy", broken)
 	}
 	return fmt.Errorf("%w, in front of acknowledged writes; restore the data directory from a copy, or give up the writes from there on by %s",
-		broken, way)
+		broken, remedy)
 }

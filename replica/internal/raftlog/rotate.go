@@ -36,7 +36,7 @@ func (l *Log) begin(previous link, records ...*builder) error {
 		}
 		content, end = append(content, rec), end+int64(len(rec))
 	}
-	h.made = end
+	h.initialEnd = end
 	content[0] = h.encode()
 	s, err := l.create(h.number, h.salt, content)
 	if err != nil {
@@ -59,7 +59,7 @@ func (l *Log) begin(previous link, records ...*builder) error {
 // head returns the first items of a segment: everything known except entries, so that earlier segments can be removed.
 func (l *Log) head() *builder {
 	b := newBuilder()
-	for _, g := range l.sorted() {
+	for _, g := range l.sortedGroups() {
 		b.replica(g.id)
 		if g.bootstrap != nil {
 			b.bytes(kindBootstrap, g.bootstrap)
@@ -101,11 +101,11 @@ func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.out.Close())
 	}
-	s.begun, s.zeroed = s.end, max(s.end, zeroed)
+	s.initialEnd, s.zeroed = s.end, max(s.end, zeroed)
 	return s, nil
 }
 
-// writeFirst writes the first records of a segment, past the kernel's cache if possible.
+// writeFirst writes the first records of a segment, with direct I/O if possible.
 func (l *Log) writeFirst(s *segment, content [][]byte) error {
 	all := slices.Concat(content...)
 	if l.direct(s.out, true) == nil {
@@ -122,7 +122,7 @@ func (l *Log) writeFirst(s *segment, content [][]byte) error {
 	return err
 }
 
-// drop removes the segments in front that hold no live entry. The limits of all groups must be on disk.
+// drop removes the leading segments that hold no live entry. The ranges of all groups must be on disk.
 func (l *Log) drop() error {
 	n := l.droppable()
 	if n == 0 {
@@ -142,7 +142,7 @@ func (l *Log) drop() error {
 	return l.syncDir(l.dir)
 }
 
-// droppable counts the segments in front that hold no live entry.
+// droppable counts the leading segments that hold no live entry.
 func (l *Log) droppable() int {
 	needed := l.active().number
 	for _, g := range l.groups {

@@ -11,36 +11,36 @@ import (
 func (l *Log) SaveRaftState(updates []pb.Update, _ uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.start(); err != nil {
+	if err := l.beginRecord(); err != nil {
 		return err
 	}
-	ahead := uint64(0)
+	firstIndex := uint64(0)
 	for i := range updates {
 		u := &updates[i]
-		if len(updates) == 1 && l.group(u.ShardID, u.ReplicaID).plain(u) {
-			ahead = u.EntriesToSave[0].Index
+		if len(updates) == 1 && l.group(u.ShardID, u.ReplicaID).onlyEntries(u) {
+			firstIndex = u.EntriesToSave[0].Index
 		}
 		if err := l.stage(u); err != nil {
 			return l.fail(err)
 		}
 	}
-	return l.commitTo(ahead)
+	return l.commitTo(firstIndex)
 }
 
 // stage adds an update to the record, or keeps its state for the next one.
 func (l *Log) stage(u *pb.Update) error {
 	g := l.group(u.ShardID, u.ReplicaID)
-	if g.spares(u) {
+	if g.canDefer(u) {
 		if !pb.IsEmptyState(u.State) {
 			l.mu.Lock()
-			g.held = u.State
+			g.deferred = u.State
 			l.mu.Unlock()
 		}
 		return nil
 	}
 	state := u.State
 	if pb.IsEmptyState(state) {
-		state = g.held // dragonboat has been told that it is saved
+		state = g.deferred // dragonboat has been told that it is saved
 	}
 	l.out.replica(g.id)
 	if !pb.IsEmptyState(state) && !pb.IsStateEqual(state, g.saved) {
@@ -86,15 +86,15 @@ func (l *Log) stageSnapshot(ss *pb.Snapshot) error {
 	return err
 }
 
-// stageHeld adds the parts of a replica that wait for a record.
-func (l *Log) stageHeld(g *group) {
-	held := !pb.IsEmptyState(g.held) && !pb.IsStateEqual(g.held, g.saved)
-	if !held && !g.trimmed {
+// stageDeferred adds the parts of a replica that wait for a record.
+func (l *Log) stageDeferred(g *group) {
+	deferred := !pb.IsEmptyState(g.deferred) && !pb.IsStateEqual(g.deferred, g.saved)
+	if !deferred && !g.trimmed {
 		return
 	}
 	l.out.replica(g.id)
-	if held {
-		l.out.state(g.held)
+	if deferred {
+		l.out.state(g.deferred)
 	}
 	if g.trimmed {
 		l.out.words(kindRange, g.first, g.last)
@@ -109,7 +109,7 @@ func (l *Log) SaveBootstrapInfo(shard, replica uint64, bootstrap pb.Bootstrap) e
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.start(); err != nil {
+	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	l.out.replica(raftio.GetNodeInfo(shard, replica))
@@ -117,12 +117,11 @@ func (l *Log) SaveBootstrapInfo(shard, replica uint64, bootstrap pb.Bootstrap) e
 	return l.commit()
 }
 
-// SaveSnapshots notes snapshots that are newer than the noted one. A start refuses a snapshot above the commit index, so the commit index goes into
-// the same record. It is at least the snapshot's, since applied entries are committed, though dragonboat may report that later.
+// SaveSnapshots records snapshots that are newer than the recorded one. Startup rejects a snapshot above the commit index, so the commit index goes into the same record. It is at least the snapshot's index, since applied entries are committed, although dragonboat may report that later.
 func (l *Log) SaveSnapshots(updates []pb.Update) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.start(); err != nil {
+	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	for i := range updates {
@@ -134,10 +133,10 @@ func (l *Log) SaveSnapshots(updates []pb.Update) error {
 		if s := g.newest(); !pb.IsEmptyState(s) && s.Commit < u.Snapshot.Index {
 			s.Commit = u.Snapshot.Index
 			l.mu.Lock()
-			g.held = s
+			g.deferred = s
 			l.mu.Unlock()
 		}
-		l.stageHeld(g)
+		l.stageDeferred(g)
 		l.out.replica(g.id)
 		if err := l.stageSnapshot(&u.Snapshot); err != nil {
 			return l.fail(err)
@@ -146,12 +145,11 @@ func (l *Log) SaveSnapshots(updates []pb.Update) error {
 	return l.commit()
 }
 
-// RemoveEntriesTo cuts the log up to an index, and removes the segments that hold only such entries. If there are none, the next record says where
-// the log begins. If that record is lost, the entries are back, which is harmless.
+// RemoveEntriesTo truncates the log up to an index, and removes the segments that hold only such entries. If there are none, the next record says where the log begins. If that record is lost, the entries come back, which is harmless.
 func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.start(); err != nil {
+	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	g := l.groups[raftio.GetNodeInfo(shard, replica)]
@@ -160,20 +158,20 @@ func (l *Log) RemoveEntriesTo(shard, replica, index uint64) error {
 	}
 	if first := min(index, g.last) + 1; first > g.first {
 		l.mu.Lock()
-		g.limit(first, g.last)
+		g.setRange(first, g.last)
 		g.trimmed = true
 		l.mu.Unlock()
 	}
 	return l.reclaim()
 }
 
-// reclaim removes the segments in front that are no longer needed. Before, it saves the facts that make them superfluous.
+// reclaim removes the leading segments that are no longer needed. It first saves the state that makes them unnecessary.
 func (l *Log) reclaim() error {
 	if l.droppable() == 0 {
 		return nil
 	}
-	for _, g := range l.sorted() {
-		l.stageHeld(g)
+	for _, g := range l.sortedGroups() {
+		l.stageDeferred(g)
 	}
 	if err := l.commit(); err != nil {
 		return err
@@ -195,7 +193,7 @@ func (l *Log) CompactEntriesTo(uint64, uint64, uint64) (<-chan struct{}, error) 
 func (l *Log) RemoveNodeData(shard, replica uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.start(); err != nil {
+	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	id := raftio.GetNodeInfo(shard, replica)
@@ -218,7 +216,7 @@ func (l *Log) ImportSnapshot(ss pb.Snapshot, replica uint64) error {
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.start(); err != nil {
+	if err := l.beginRecord(); err != nil {
 		return err
 	}
 	id := raftio.GetNodeInfo(ss.ShardID, replica)

@@ -172,7 +172,7 @@ func TestSpaceComesBack(t *testing.T) {
 	}
 }
 
-// TestRefusesGaps: Raft cannot have sent entries behind a gap. They are a fault of ours, and not written.
+// TestRefusesGaps checks that entries after a gap are not written. Raft cannot have sent them, so they indicate a bug.
 func TestRefusesGaps(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -219,8 +219,8 @@ func TestNoGarbage(t *testing.T) {
 	}
 }
 
-// TestReadBesideWrites reads while the log is written, cut and rotated.
-func TestReadBesideWrites(t *testing.T) {
+// TestReadDuringWrites reads while the log is written, truncated and rotated.
+func TestReadDuringWrites(t *testing.T) {
 	l := openOn(t, newDisk())
 	mustSave(t, l, update(1, 1, 0, entries(1, 50, 1)...))
 	stop := make(chan struct{})

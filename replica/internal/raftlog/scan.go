@@ -50,28 +50,28 @@ func readFull(in io.ReaderAt, b []byte, offset int64) error {
 	return nil
 }
 
-// verdict describes the bytes at an offset of a segment.
-type verdict uint8
+// recordStatus describes the bytes at an offset of a segment.
+type recordStatus uint8
 
 const (
-	whole   verdict = iota + 1 // a record
-	torn                       // nothing, or the rest of the last record after a loss of power
-	damaged                    // bytes that nobody wrote
+	whole   recordStatus = iota + 1 // a complete record
+	torn                            // nothing, or the rest of the last record after a loss of power
+	damaged                         // bytes that nobody wrote
 )
 
-// record is a whole one.
+// record is a complete record.
 type record struct {
 	offset int64
 	body   []byte // the scanner's
 }
 
-func (r record) end() int64 { return r.offset + total(int64(len(r.body))) }
+func (r record) end() int64 { return r.offset + recordSize(int64(len(r.body))) }
 
 // next returns the record at an offset, which must have the expected number.
-func (s *scanner) next(offset int64, seq uint64) (r record, v verdict, err error) {
-	r, v, err = s.look(offset, seq)
+func (s *scanner) next(offset int64, seq uint64) (r record, v recordStatus, err error) {
+	r, v, err = s.check(offset, seq)
 	if v == torn && err == nil {
-		later, err := s.later(offset+recordAlign, seq)
+		later, err := s.hasLaterRecord(offset+recordAlign, seq)
 		if err != nil || later {
 			return r, damaged, err
 		}
@@ -79,12 +79,10 @@ func (s *scanner) next(offset int64, seq uint64) (r record, v verdict, err error
 	return r, v, err
 }
 
-// look judges a record by itself.
+// check classifies a record without looking at later ones.
 //
-// Power may fail while the last record is written. Then some of its sectors are zero, or the file ends before them, since a segment is written once
-// from front to back over zeros. The header says how many sectors are zero on purpose. If a checksum is wrong and no more sectors are zero than that,
-// the record is damaged. Damage that looks like a lost sector is missed: zeros from one end of it to the other.
-func (s *scanner) look(offset int64, seq uint64) (r record, v verdict, err error) {
+// Power may fail while the last record is written. Then some of its sectors are zero, or the file ends before them, since a segment is written once, sequentially, over zeros. The header says how many sectors are zero on purpose. If a checksum is wrong and no more sectors than that are zero, the record is damaged. Damage that looks like a lost sector, that is, a whole sector of zeros, is not detected.
+func (s *scanner) check(offset int64, seq uint64) (r record, v recordStatus, err error) {
 	if s.size-offset < recordHeaderLen {
 		return r, torn, nil
 	}
@@ -99,7 +97,7 @@ func (s *scanner) look(offset int64, seq uint64) (r record, v verdict, err error
 	case !ok || h.seq != seq:
 		return r, damaged, nil
 	}
-	size := total(int64(h.body))
+	size := recordSize(int64(h.body))
 	if s.size-offset < size {
 		return r, torn, nil
 	}
@@ -118,8 +116,8 @@ func (s *scanner) look(offset int64, seq uint64) (r record, v verdict, err error
 	return r, damaged, nil
 }
 
-// later reports whether a record with a higher number begins at or behind an offset. It was written after the previous record had been synced.
-func (s *scanner) later(offset int64, seq uint64) (bool, error) {
+// hasLaterRecord reports whether a record with a higher number begins at or after an offset. Such a record was written after the previous one had been synced.
+func (s *scanner) hasLaterRecord(offset int64, seq uint64) (bool, error) {
 	var salt [8]byte
 	binary.LittleEndian.PutUint64(salt[:], s.salt)
 	for s.size-offset >= recordHeaderLen {

@@ -29,8 +29,8 @@ const (
 type segment struct {
 	number, salt uint64
 	path         string
-	begun        int64 // end of the records that it was created with
-	followed     bool  // a spare for the next segment was made, or is being made
+	initialEnd   int64 // end of the records that it was created with
+	spareStarted bool  // a spare for the next segment was made, or is being made
 	end          int64 // of the last record; guarded by Log.mu once the log is open
 
 	out    vfs.File     // of the newest segment, which is written
@@ -67,22 +67,22 @@ func (s *segment) write(b []byte, offset int64) error {
 	return err
 }
 
-// atOnce reports whether a record can be written and synced by one request to the kernel. It cannot if the file has to grow, since submitting the
+// fitsOneRequest reports whether a record can be written and synced by one request to the kernel. It cannot if the file has to grow, since submitting the
 // request would wait for that.
-func (s *segment) atOnce(length int) bool {
+func (s *segment) fitsOneRequest(length int) bool {
 	return s.blocks != nil && s.end+int64(length) <= s.zeroed && length < zeroSkip && s.blocks.fits(length)
 }
 
-// writeFilled writes the filled blocks by calls that wait, and syncs them.
+// writeFilled writes and syncs the filled blocks with blocking calls.
 func (s *segment) writeFilled() error {
-	if _, err := s.out.WriteAt(s.blocks.whole(), s.blocks.at); err != nil {
+	if _, err := s.out.WriteAt(s.blocks.aligned(), s.blocks.at); err != nil {
 		return err
 	}
 	return s.sync()
 }
 
-// prepare writes zeros for a record of that length, and some more, if the file has none left.
-func (s *segment) prepare(length, limit int64, zeros []byte) error {
+// preallocate writes zeros for a record of that length, and some more, if the file has none left.
+func (s *segment) preallocate(length, limit int64, zeros []byte) error {
 	end := s.end + length
 	if end <= s.zeroed {
 		return nil
@@ -94,7 +94,7 @@ func (s *segment) prepare(length, limit int64, zeros []byte) error {
 	}
 	until := max(end, min(end+min(max(end, zeroStepMin), zeroStepMax), limit))
 	if s.blocks != nil { // its last block is there, filled with zeros
-		at, until = wholeBlocks(at), wholeBlocks(until)
+		at, until = roundUpToBlock(at), roundUpToBlock(until)
 	}
 	for at < until {
 		n := min(int64(len(zeros)), until-at)

@@ -10,21 +10,20 @@ import (
 )
 
 const (
-	spareName  = "spare" + segmentSuffix + newSuffix
-	sparePiece = 128 << 10             // bytes written at once; a save waits for one piece at most
-	spareRoom  = 16                    // the disk must have this many times its size free
-	sparePause = 8                     // the pause after a piece, as a multiple of the time that it took; saves go first
-	spareWait  = 20 * time.Millisecond // at most
-	spareFrom  = 8                     // a spare is begun when this part of the segment is full: an eighth
+	spareName         = "spare" + segmentSuffix + newSuffix
+	sparePiece        = 128 << 10             // bytes written at once; a save waits for one piece at most
+	spareFreeFactor   = 16                    // the disk must have this many times its size free
+	sparePause        = 8                     // the pause after a piece, as a multiple of the time that it took; saves go first
+	spareWait         = 20 * time.Millisecond // at most
+	spareStartDivisor = 8                     // a spare is begun when this part of the segment is full: an eighth
 )
 
-// spare is the file of the next segment. It is filled with zeros while the present segment is written, if that holds small records.
+// spare is the file of the next segment. It is filled with zeros while the current segment is written, if that one holds small records.
 //
-// Writing the zeros a MiB at a time in the present file would make a save wait for 7 ms in a group of three: for the zeros, and then for the file
-// system's journal, which notes the new blocks. All members would wait at the same moment, since their logs are alike.
+// Writing the zeros a MiB at a time in the current file would make a save wait for 7 ms in a group of three: for the zeros, and then for the file system's journal, which records the new blocks. All members would wait at the same moment, since their logs are alike.
 type spare struct {
-	work sync.WaitGroup
-	ends atomic.Bool
+	work    sync.WaitGroup
+	closing atomic.Bool
 
 	mu     sync.Mutex
 	making bool
@@ -34,10 +33,10 @@ type spare struct {
 
 // prepareNext starts to make a spare if it is time. The caller holds writing.
 func (l *Log) prepareNext(s *segment, record int) {
-	if s.followed || s.end < l.segmentBytes/spareFrom || record >= zeroSkip {
+	if s.spareStarted || s.end < l.segmentBytes/spareStartDivisor || record >= zeroSkip {
 		return
 	}
-	s.followed = true
+	s.spareStarted = true
 	if !l.spare.begin() {
 		return
 	}
@@ -68,7 +67,7 @@ func (s *spare) exists() bool {
 
 // makeSpare makes a spare. If that fails there is none, and the log works without.
 func (l *Log) makeSpare(direct bool) {
-	size := wholeBlocks(l.segmentBytes)
+	size := roundUpToBlock(l.segmentBytes)
 	f := l.newSpare(size, direct)
 	if f == nil {
 		size = 0 // otherwise the next segment would take its own file for the spare
@@ -80,7 +79,7 @@ func (l *Log) makeSpare(direct bool) {
 
 // newSpare returns nil if no spare can be made.
 func (l *Log) newSpare(size int64, direct bool) vfs.File {
-	if u, err := l.fs.GetDiskUsage(l.dir); err == nil && u.AvailBytes < spareRoom*uint64(size) {
+	if u, err := l.fs.GetDiskUsage(l.dir); err == nil && u.AvailBytes < spareFreeFactor*uint64(size) {
 		return nil
 	}
 	path := l.fs.PathJoin(l.dir, spareName)
@@ -95,7 +94,7 @@ func (l *Log) newSpare(size int64, direct bool) vfs.File {
 	return f
 }
 
-var errEnds = errors.New("raftlog: the log is being closed")
+var errClosing = errors.New("raftlog: the log is being closed")
 
 func (l *Log) fillSpare(f vfs.File, size int64, direct bool) error {
 	if direct {
@@ -104,16 +103,16 @@ func (l *Log) fillSpare(f vfs.File, size int64, direct bool) error {
 		}
 	}
 	for at := int64(0); at < size; {
-		if l.spare.ends.Load() {
-			return errEnds
+		if l.spare.closing.Load() {
+			return errClosing
 		}
-		began := time.Now()
+		start := time.Now()
 		n, err := f.WriteAt(l.zeros[:min(sparePiece, size-at)], at)
 		if err != nil {
 			return err
 		}
 		at += int64(n)
-		l.pause(min(sparePause*time.Since(began), spareWait))
+		l.pause(min(sparePause*time.Since(start), spareWait))
 	}
 	return f.Sync()
 }
@@ -129,7 +128,7 @@ func (s *spare) take() (vfs.File, int64) {
 
 // closeSpare removes the spare, or leaves that to the next start. It returns when none is being made.
 func (l *Log) closeSpare(remove bool) error {
-	l.spare.ends.Store(true)
+	l.spare.closing.Store(true)
 	l.spare.work.Wait()
 	f, _ := l.spare.take()
 	if f == nil {

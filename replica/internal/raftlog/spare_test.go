@@ -23,7 +23,7 @@ func TestSpare(t *testing.T) {
 			if d.names[path.Join("/log", spareName)] != nil {
 				t.Fatal("the spare is still there")
 			}
-		case rotations > 0 && !l.active().followed && d.changes-before > 2:
+		case rotations > 0 && !l.active().spareStarted && d.changes-before > 2:
 			costly++
 		}
 	}

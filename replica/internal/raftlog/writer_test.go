@@ -50,7 +50,7 @@ func TestWriter(t *testing.T) {
 		{"many again", 402, 501, false, 1},
 	} {
 		if w.fails = nil; step.refuses {
-			w.fails = fmt.Errorf("%w: not today", aio.ErrNone)
+			w.fails = fmt.Errorf("%w: not today", aio.ErrUnsupported)
 		}
 		before := w.writes
 		mustSave(t, l, update(1, 1, 0, entries(step.from, step.to, 1)...))

@@ -9,38 +9,36 @@ import (
 )
 
 const (
-	directMax  = readBuffer // bytes of a message's entries; larger messages go to the goroutine that may wait
-	detourMax  = time.Second
-	detourEach = 15 * time.Second // dragonboat closes a connection that it has not used for a minute
+	directMax               = readBuffer // bytes of a message's entries; larger messages go to the goroutine that may wait
+	detourMax               = time.Second
+	keepAliveDetourInterval = 15 * time.Second // dragonboat closes a connection that it has not used for a minute
 )
 
-// direct sends messages on the goroutine that made them.
+// directConns holds the connections on which messages are sent by the goroutine that produced them.
 //
-// dragonboat has a goroutine for each peer, which it wakes for each message to write. Waking it costs more than writing. So a message is written here
-// if that needs no wait and dragonboat has connected to the peer; see Transport.Send. dragonboat does the rest: it connects, notices failures, waits
-// for slow peers, and sends large messages.
-type direct struct {
+// dragonboat has a goroutine for each peer, which it wakes for each message. Waking it costs more than writing. So a message is written here if that does not block and dragonboat has connected to the peer; see Transport.Send. dragonboat does the rest: it connects, notices failures, waits for slow peers, and sends large messages.
+type directConns struct {
 	mu sync.Mutex
-	to map[uint64]*messages // by replica; those that dragonboat used last
+	to map[uint64]*messageConn // by replica; those that dragonboat used last
 }
 
-func (d *direct) get(replica uint64) *messages {
+func (d *directConns) get(replica uint64) *messageConn {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.to[replica]
 }
 
-func (d *direct) set(replica uint64, m *messages) {
+func (d *directConns) set(replica uint64, m *messageConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.to == nil {
-		d.to = map[uint64]*messages{}
+		d.to = map[uint64]*messageConn{}
 	}
 	d.to[replica] = m
 }
 
 // forget removes m, or whatever is there if m is nil.
-func (d *direct) forget(replica uint64, m *messages) {
+func (d *directConns) forget(replica uint64, m *messageConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if m == nil || d.to[replica] == m {
@@ -48,78 +46,77 @@ func (d *direct) forget(replica uint64, m *messages) {
 	}
 }
 
-// Send writes a message to the connection that dragonboat has to its receiver, and reports whether it did. It never waits. The caller must give a
-// message that was not written to dragonboat, or drop it. Messages of one goroutine stay in order.
+// Send writes a message to dragonboat's connection to its receiver, and reports whether it did. It never blocks. If it returns false, the caller must pass the message to dragonboat or drop it. Messages of one goroutine stay in order.
 func (t *Transport) Send(m *pb.Message) bool {
 	if m.Type == pb.InstallSnapshot { // dragonboat makes a stream of chunks of it
 		return false
 	}
 	c := t.direct.get(m.To)
-	return c != nil && c.try(m)
+	return c != nil && c.trySend(m)
 }
 
-// Relink sends messages to a node through dragonboat again, which may make a new connection.
-func (t *Transport) Relink(replica uint64) { t.direct.forget(replica, nil) }
+// Reconnect sends messages to a node through dragonboat again, which may make a new connection.
+func (t *Transport) Reconnect(replica uint64) { t.direct.forget(replica, nil) }
 
-// messages is a connection on which dragonboat and Transport.Send write messages.
-type messages struct {
+// messageConn is a connection on which dragonboat and Transport.Send write messages.
+type messageConn struct {
 	outgoing
-	direct *direct
-	now    now
-	peer   uint64          // 0 until dragonboat has used the connection
-	like   pb.MessageBatch // the fields that all batches share
+	directConns *directConns
+	nonblocking nonblockingWriter
+	peer        uint64          // 0 until dragonboat has used the connection
+	template    pb.MessageBatch // the fields that all batches share
 
-	mu     sync.Mutex // guards the fields below, and those above while busy is false
-	busy   bool       // dragonboat's goroutine writes
-	rest   []byte     // the unwritten rest of the last message; it must be written next
-	used   time.Time  // by dragonboat, last
-	detour detour
-	broken bool
+	mu        sync.Mutex // guards the fields below, and those above while busy is false
+	busy      bool       // dragonboat's goroutine is writing
+	unwritten []byte     // the unwritten rest of the last message; it must be written next
+	lastUsed  time.Time  // when dragonboat last used the connection
+	detour    detour
+	broken    bool
 }
 
-var _ raftio.IConnection = (*messages)(nil)
+var _ raftio.IConnection = (*messageConn)(nil)
 
 // detour keeps messages in order: while one goes through dragonboat, later ones must follow it there.
 type detour struct {
-	last  mark
+	last  messageMark
 	since time.Time // zero: none
 }
 
-// mark identifies a message among its neighbours.
-type mark struct {
+// messageMark identifies a message among its neighbours.
+type messageMark struct {
 	kind                                 pb.MessageType
 	term, index, commit, hint, more, len uint64
 }
 
-func markOf(m *pb.Message) mark {
-	return mark{m.Type, m.Term, m.LogIndex, m.Commit, m.Hint, m.HintHigh, uint64(len(m.Entries))}
+func markOf(m *pb.Message) messageMark {
+	return messageMark{m.Type, m.Term, m.LogIndex, m.Commit, m.Hint, m.HintHigh, uint64(len(m.Entries))}
 }
 
 // SendMessageBatch returns when the kernel has the batch.
-func (m *messages) SendMessageBatch(batch pb.MessageBatch) error {
+func (m *messageConn) SendMessageBatch(batch pb.MessageBatch) error {
 	m.mu.Lock()
 	m.busy = true
 	m.mu.Unlock()
 	err := m.sendBatch(&batch)
 	m.mu.Lock()
 	m.busy = false
-	m.used = time.Now()
+	m.lastUsed = time.Now()
 	if n := len(batch.Requests); n > 0 && m.detour.last == markOf(&batch.Requests[n-1]) {
 		m.detour = detour{}
 	}
 	m.mu.Unlock()
 	if err != nil {
-		m.direct.forget(m.peer, m)
-	} else if m.peer == 0 && len(batch.Requests) > 0 && m.now.possible() {
-		m.peer, m.like = batch.Requests[0].To, batch
-		m.like.Requests = make([]pb.Message, 1)
-		m.direct.set(m.peer, m)
+		m.directConns.forget(m.peer, m)
+	} else if m.peer == 0 && len(batch.Requests) > 0 && m.nonblocking.possible() {
+		m.peer, m.template = batch.Requests[0].To, batch
+		m.template.Requests = make([]pb.Message, 1)
+		m.directConns.set(m.peer, m)
 	}
 	return err
 }
 
-func (m *messages) sendBatch(batch *pb.MessageBatch) error {
-	if len(m.rest) > 0 {
+func (m *messageConn) sendBatch(batch *pb.MessageBatch) error {
+	if len(m.unwritten) > 0 {
 		if err := m.writeRest(); err != nil {
 			return err
 		}
@@ -134,48 +131,48 @@ func (m *messages) sendBatch(batch *pb.MessageBatch) error {
 }
 
 // Close closes the connection. TLS writes then, so Close first shuts out a sender that has found the connection already.
-func (m *messages) Close() {
-	m.direct.forget(m.peer, m)
+func (m *messageConn) Close() {
+	m.directConns.forget(m.peer, m)
 	m.mu.Lock()
 	m.broken = true
 	m.mu.Unlock()
 	m.close()
 }
 
-// try writes msg now, or leaves it to dragonboat and notes that.
-func (m *messages) try(msg *pb.Message) bool {
+// trySend writes msg now, or leaves it to dragonboat and notes that.
+func (m *messageConn) trySend(msg *pb.Message) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	at := time.Now()
-	onWay := !m.detour.since.IsZero() && at.Sub(m.detour.since) < detourMax
-	if onWay || m.busy || m.broken || len(m.rest) > 0 || at.Sub(m.used) > detourEach || !suits(msg) {
+	queued := !m.detour.since.IsZero() && at.Sub(m.detour.since) < detourMax
+	if queued || m.busy || m.broken || len(m.unwritten) > 0 || at.Sub(m.lastUsed) > keepAliveDetourInterval || !fitsDirect(msg) {
 		m.detour = detour{markOf(msg), at}
 		return false
 	}
 	m.detour = detour{}
-	m.like.Requests[0] = *msg
-	frame, err := m.frame(methodMessages, &m.like, m.like.SizeUpperLimit())
-	m.like.Requests[0].Entries = nil
+	m.template.Requests[0] = *msg
+	frame, err := m.frame(methodMessages, &m.template, m.template.SizeUpperLimit())
+	m.template.Requests[0].Entries = nil
 	if err == nil {
-		frame, err = m.onWire(frame)
+		frame, err = m.encrypt(frame)
 	}
 	if err != nil {
 		m.broken = true
 		return false
 	}
-	n, err := m.now.write(frame)
+	n, err := m.nonblocking.write(frame)
 	switch {
 	case err != nil:
 		m.broken = true // dragonboat will find out
 		return false
 	case n < len(frame):
-		m.rest = append(m.rest[:0], frame[n:]...)
+		m.unwritten = append(m.unwritten[:0], frame[n:]...)
 	}
 	return true
 }
 
-// suits reports whether a message can be sent without a goroutine that waits.
-func suits(msg *pb.Message) bool {
+// fitsDirect reports whether a message can be sent without a goroutine that waits.
+func fitsDirect(msg *pb.Message) bool {
 	size := 0
 	for i := range msg.Entries {
 		size += len(msg.Entries[i].Cmd)
@@ -183,20 +180,20 @@ func suits(msg *pb.Message) bool {
 	return size <= directMax
 }
 
-// onWire encrypts a frame if the connection is encrypted.
-func (m *messages) onWire(frame []byte) ([]byte, error) {
-	if s, ok := m.conn.(*secured); ok {
+// encrypt encrypts a frame if the connection is encrypted.
+func (m *messageConn) encrypt(frame []byte) ([]byte, error) {
+	if s, ok := m.conn.(*tlsConn); ok {
 		return s.seal(frame)
 	}
 	return frame, nil
 }
 
 // writeRest waits until the rest of the last message is written.
-func (m *messages) writeRest() error {
-	err := m.now.conn.SetWriteDeadline(time.Now().Add(writeMax))
+func (m *messageConn) writeRest() error {
+	err := m.nonblocking.conn.SetWriteDeadline(time.Now().Add(writeMax))
 	if err == nil {
-		_, err = m.now.conn.Write(m.rest)
+		_, err = m.nonblocking.conn.Write(m.unwritten)
 	}
-	m.rest = m.rest[:0]
+	m.unwritten = m.unwritten[:0]
 	return err
 }

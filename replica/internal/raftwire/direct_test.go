@@ -24,7 +24,7 @@ func batched(list ...pb.Message) pb.MessageBatch {
 }
 
 // sendBoth sends a message as dragonboat's node and its goroutine do together.
-func sendBoth(t *testing.T, a *node, c *messages, m pb.Message) (directly bool) {
+func sendBoth(t *testing.T, a *node, c *messageConn, m pb.Message) (directly bool) {
 	t.Helper()
 	if a.Send(&m) {
 		return true
@@ -84,24 +84,24 @@ func TestMessagesAreSentDirectly(t *testing.T) {
 	}
 }
 
-// TestCloseBesideSend: a sender may have found the connection just before it is closed. TLS writes when it closes, so they must not overlap.
-func TestCloseBesideSend(t *testing.T) {
+// TestCloseDuringSend: a sender may have found the connection just before it is closed. TLS writes when it closes, so they must not overlap.
+func TestCloseDuringSend(t *testing.T) {
 	ca := certs.NewAuthority(t)
 	a, b := open(t, member(t, ca, "127.0.0.1", ca)), open(t, member(t, ca, "127.0.0.1", ca))
 	c := connect(t, a, b)
 	sendBoth(t, a, c, numbered(0, 10))
 	var sender sync.WaitGroup
-	sender.Go(func() { c.try(new(numbered(1, 10))) })
+	sender.Go(func() { c.trySend(new(numbered(1, 10))) })
 	c.Close()
 	sender.Wait()
 	before := a.out.Load()
-	if c.try(new(numbered(2, 10))) || a.out.Load() != before {
+	if c.trySend(new(numbered(2, 10))) || a.out.Load() != before {
 		t.Error("a closed connection has taken a message")
 	}
 }
 
-// TestOrderIsKept: while a message is in dragonboat's queue, later ones go there too.
-func TestOrderIsKept(t *testing.T) {
+// TestOrderIsPreserved: while a message is in dragonboat's queue, later ones go there too.
+func TestOrderIsPreserved(t *testing.T) {
 	a, b := open(t, plain()), open(t, plain())
 	c := connect(t, a, b)
 	sendBoth(t, a, c, numbered(0, 1))
@@ -134,13 +134,13 @@ func TestOrderIsKept(t *testing.T) {
 	}
 }
 
-// TestDragonboatHearsOfMessages: dragonboat would close a connection that seems unused.
-func TestDragonboatHearsOfMessages(t *testing.T) {
+// TestDragonboatSeesSomeMessages: dragonboat would close a connection that seems unused.
+func TestDragonboatSeesSomeMessages(t *testing.T) {
 	a, b := open(t, plain()), open(t, plain())
 	c := connect(t, a, b)
 	sendBoth(t, a, c, numbered(0, 1))
 	c.mu.Lock()
-	c.used = c.used.Add(-detourEach - time.Second)
+	c.lastUsed = c.lastUsed.Add(-keepAliveDetourInterval - time.Second)
 	c.mu.Unlock()
 	for n, directly := range []bool{false, true} {
 		if got := sendBoth(t, a, c, numbered(n, 1)); got != directly {
@@ -177,7 +177,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 			if n == 10_000 {
 				t.Fatal("the kernel has room for everything")
 			}
-			if len(c.rest) == 0 {
+			if len(c.unwritten) == 0 {
 				t.Error("no message was cut")
 			}
 			go func() {
@@ -214,12 +214,12 @@ func TestBrokenConnections(t *testing.T) {
 	}
 }
 
-// TestRelink: messages wait for the next connection that dragonboat makes. The previous one is not used again.
-func TestRelink(t *testing.T) {
+// TestReconnect: messages wait for the next connection that dragonboat makes. The previous one is not used again.
+func TestReconnect(t *testing.T) {
 	a, b := open(t, plain()), open(t, plain())
 	old := connect(t, a, b)
 	sendBoth(t, a, old, numbered(0, 1))
-	a.Relink(2)
+	a.Reconnect(2)
 	if m := numbered(1, 1); a.Send(&m) {
 		t.Error("a message took the old connection")
 	}

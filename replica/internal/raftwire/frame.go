@@ -9,7 +9,7 @@ import (
 // The layout of a frame.
 const (
 	magic      = 0xae7d
-	farewell   = 0x0000 // in place of the magic number: the last chunk was sent, or received
+	endMarker  = 0x0000 // in place of the magic number: the last chunk was sent, or received
 	magicSize  = 2
 	headerSize = magicSize + 18
 
@@ -24,16 +24,16 @@ const (
 	chunkMax    = 4 << 20
 )
 
-// Errors of what arrived.
+// Errors in received data.
 var (
-	errMagic    = errors.New("raftwire: what arrived does not begin like a message")
-	errHeader   = errors.New("raftwire: the checksum of a header is wrong")
-	errMethod   = errors.New("raftwire: a message is of an unknown kind")
-	errSize     = errors.New("raftwire: a message has no plausible size")
-	errPayload  = errors.New("raftwire: the checksum of a message is wrong")
-	errEncoding = errors.New("raftwire: a message cannot be decoded")
-	errNobody   = errors.New("raftwire: a message is addressed to nobody")
-	errFarewell = errors.New("raftwire: the sender has sent all it had")
+	errMagic       = errors.New("raftwire: what arrived does not begin like a message")
+	errHeader      = errors.New("raftwire: the checksum of a header is wrong")
+	errMethod      = errors.New("raftwire: a message is of an unknown kind")
+	errSize        = errors.New("raftwire: a message has no plausible size")
+	errPayload     = errors.New("raftwire: the checksum of a message is wrong")
+	errEncoding    = errors.New("raftwire: a message cannot be decoded")
+	errNoReceiver  = errors.New("raftwire: a message is addressed to nobody")
+	errEndOfStream = errors.New("raftwire: the sender has sent all it had")
 )
 
 // header is what precedes a payload.
@@ -49,7 +49,7 @@ func (h header) put(frame []byte) {
 	b := frame[magicSize:headerSize]
 	binary.BigEndian.PutUint16(b, h.method)
 	binary.BigEndian.PutUint64(b[2:], h.size)
-	binary.BigEndian.PutUint32(b[10:], 0) // as which the checksum counts itself
+	binary.BigEndian.PutUint32(b[10:], 0) // the checksum field is zero while the checksum is computed
 	binary.BigEndian.PutUint32(b[14:], h.crc)
 	binary.BigEndian.PutUint32(b[10:], crc32.ChecksumIEEE(b))
 }
@@ -59,8 +59,8 @@ func parseMagic(b []byte) error {
 	switch binary.BigEndian.Uint16(b) {
 	case magic:
 		return nil
-	case farewell:
-		return errFarewell
+	case endMarker:
+		return errEndOfStream
 	}
 	return errMagic
 }

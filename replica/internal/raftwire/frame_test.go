@@ -22,9 +22,9 @@ type stream struct {
 func (s stream) Read(b []byte) (int, error)      { return s.Reader.Read(b) }
 func (s stream) SetReadDeadline(time.Time) error { return nil }
 
-func framesOf(t testing.TB, r io.Reader) *frames {
+func framesOf(t testing.TB, r io.Reader) *frameReader {
 	t.Helper()
-	f, err := newFrames(stream{Reader: r}, false)
+	f, err := newFrameReader(stream{Reader: r}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestWhatIsNoFrame(t *testing.T) {
 	}{
 		{"a frame", good(), nil},
 		{"nothing", nil, io.EOF},
-		{"the end of a snapshot", []byte{0, 0}, errFarewell},
+		{"the end of a snapshot", []byte{0, 0}, errEndOfStream},
 		{"magic", flip(0), errMagic},
 		{"HTTP", []byte("GET / HTTP/1.1\r\n\r\n"), errMagic},
 		{"method, by accident", flip(3), errHeader},
@@ -168,8 +168,8 @@ func TestHeaders(t *testing.T) {
 func TestMessagesToNobody(t *testing.T) {
 	batch := batchOf(1)
 	batch.Requests[1].To = 0
-	if _, err := decodeMessages(payloadOf(&batch)); err != errNobody {
-		t.Errorf("decodeMessages = %v, want %v", err, errNobody)
+	if _, err := decodeMessages(payloadOf(&batch)); err != errNoReceiver {
+		t.Errorf("decodeMessages = %v, want %v", err, errNoReceiver)
 	}
 }
 

@@ -8,50 +8,46 @@ import (
 )
 
 const (
-	pauseLeast = 500 * time.Millisecond // without any message; a leader sends ten heartbeats in that time, and is given up soon after
-	pauseAfter = 250 * time.Millisecond // in which the messages of the pause are read
+	pauseMin    = 500 * time.Millisecond // time without any message that counts as a pause; a leader sends ten heartbeats in that time, and is replaced soon after
+	drainWindow = 250 * time.Millisecond // time in which the messages that queued up during the pause are read
 )
 
-// heartbeats thins a leader's heartbeats on one connection. A member that was paused finds tens of thousands at its end, one for each read that
-// others wanted confirmed. For each answer the leader would send the missing entries again, and answers that confirm a read cannot be thinned (see
-// answers). So of heartbeats that follow each other only the last is delivered. It has the newest commit index, and confirming its read confirms all
-// reads before it.
+// heartbeatFilter drops redundant heartbeats of a leader on one connection. A member that was paused finds tens of thousands afterwards, one for each read that others wanted confirmed. For each response the leader would resend the missing entries, and responses that confirm a read cannot be dropped (see responseFilter). So only the last of consecutive heartbeats is delivered. It has the newest commit index, and confirming its read confirms all earlier reads.
 //
 //	beat 5, beat 6, beat 7, entries, beat 8      is delivered as      beat 7, entries, beat 8
 //
-// This is done only behind a pause. The leader answers reads of other members under the name of the last one confirmed, which those members do not
-// know, so they have to ask again. On a busy machine some heartbeats always follow each other, and the questions would never end.
-type heartbeats struct {
-	held  []pb.Message // the last heartbeat, while more has arrived behind it; one at most
-	heard time.Time    // time of the last message; zero before the first
-	until time.Time    // they are thinned
+// This is done only after a pause. The leader answers reads of other members with the context of the last one confirmed, which those members do not know, so they have to retry. On a busy machine some heartbeats are always consecutive, and the retries would never end.
+type heartbeatFilter struct {
+	deferred    []pb.Message // the last heartbeat, while more data has arrived after it; at most one
+	lastMessage time.Time    // time of the last message; zero before the first
+	filterUntil time.Time    // heartbeats are filtered until then
 }
 
-// thin removes heartbeats that are followed by another. If more has arrived, it keeps the last of the batch back for the next one.
-func (h *heartbeats) thin(batch *pb.MessageBatch, now time.Time, more func() bool) {
-	if !h.heard.IsZero() && now.Sub(h.heard) > pauseLeast {
-		h.until = now.Add(pauseAfter)
+// filter removes heartbeats that are followed by another. If more has arrived, it keeps the last of the batch back for the next one.
+func (h *heartbeatFilter) filter(batch *pb.MessageBatch, now time.Time, more func() bool) {
+	if !h.lastMessage.IsZero() && now.Sub(h.lastMessage) > pauseMin {
+		h.filterUntil = now.Add(drainWindow)
 	}
-	h.heard = now
-	if len(h.held) > 0 {
-		batch.Requests = append(h.held, batch.Requests...)
-		h.held = nil
+	h.lastMessage = now
+	if len(h.deferred) > 0 {
+		batch.Requests = append(h.deferred, batch.Requests...)
+		h.deferred = nil
 	}
-	if now.After(h.until) {
+	if now.After(h.filterUntil) {
 		return
 	}
 	list := batch.Requests
 	if len(list) > 1 {
-		kept := list[:0]
+		remaining := list[:0]
 		for i := range list {
 			if i+1 == len(list) || !repeats(&list[i], &list[i+1]) {
-				kept = append(kept, list[i])
+				remaining = append(remaining, list[i])
 			}
 		}
-		list = kept
+		list = remaining
 	}
 	if last := len(list) - 1; last >= 0 && list[last].Type == pb.Heartbeat && more() {
-		h.held, list = slices.Clone(list[last:]), list[:last]
+		h.deferred, list = slices.Clone(list[last:]), list[:last]
 	}
 	batch.Requests = list
 }

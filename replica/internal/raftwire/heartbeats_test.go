@@ -36,11 +36,11 @@ func TestHeartbeatsOfAPause(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.next(t)
-	b.ahead.Add(int64(2 * pauseLeast))
+	b.ahead.Add(int64(2 * pauseMin))
 	if _, err := conn.Write(stream.Bytes()); err != nil {
 		t.Fatal(err)
 	}
-	last, heard, entries := uint64(0), 0, false
+	last, delivered, entries := uint64(0), 0, false
 	for last < n {
 		for _, m := range b.next(t).Requests {
 			if m.Type == pb.Replicate {
@@ -51,31 +51,31 @@ func TestHeartbeatsOfAPause(t *testing.T) {
 				t.Errorf("heartbeat %d comes behind %d", m.Hint, last)
 			}
 			last = m.Hint
-			heard++
+			delivered++
 		}
 	}
-	if heard > n/10 {
-		t.Errorf("%d of %d heartbeats are delivered", heard, n)
+	if delivered > n/10 {
+		t.Errorf("%d of %d heartbeats are delivered", delivered, n)
 	}
 }
 
 // TestHeartbeatsOfABusyLeader: without a pause every heartbeat is delivered, though they follow each other, since each may confirm another member's
 // read.
 func TestHeartbeatsOfABusyLeader(t *testing.T) {
-	var h heartbeats
-	now, heard := time.Unix(1000, 0), 0
-	h.heard = now.Add(-2 * pauseLeast)
+	var h heartbeatFilter
+	now, delivered := time.Unix(1000, 0), 0
+	h.lastMessage = now.Add(-2 * pauseMin)
 	beat := func(after time.Duration) int {
 		now = now.Add(after)
 		batch := batched(pb.Message{Type: pb.Heartbeat, To: 2, From: 1, Term: 3, Hint: 1}, pb.Message{Type: pb.Heartbeat, To: 2, From: 1, Term: 3, Hint: 2})
-		h.thin(&batch, now, func() bool { return true })
+		h.filter(&batch, now, func() bool { return true })
 		return len(batch.Requests)
 	}
-	for range pauseAfter / time.Millisecond {
-		heard += beat(time.Millisecond)
+	for range drainWindow / time.Millisecond {
+		delivered += beat(time.Millisecond)
 	}
-	if heard != 0 {
-		t.Errorf("behind a pause %d are heard while there are more, want none", heard)
+	if delivered != 0 {
+		t.Errorf("behind a pause %d are heard while there are more, want none", delivered)
 	}
 	if n := beat(2 * time.Millisecond); n != 3 {
 		t.Errorf("%d are heard when that is over, want the one that was held and 2", n)
@@ -85,7 +85,7 @@ func TestHeartbeatsOfABusyLeader(t *testing.T) {
 			t.Fatalf("after %d ms %d of 2 are heard", i, n)
 		}
 	}
-	if n := beat(2 * pauseLeast); n != 0 {
+	if n := beat(2 * pauseMin); n != 0 {
 		t.Errorf("behind the next pause %d are heard, want none", n)
 	}
 }
@@ -94,17 +94,17 @@ func TestHeartbeatsOfABusyLeader(t *testing.T) {
 // the processors, so a busy machine may try again.
 func TestHeartbeatsOfAPauseUnderTLS(t *testing.T) {
 	const n, tries = 2000, 5
-	heard := n
-	for try := 0; try < tries && heard > n/2; try++ {
-		heard = heardBehindPause(t, n)
+	delivered := n
+	for try := 0; try < tries && delivered > n/2; try++ {
+		delivered = deliveredAfterPause(t, n)
 	}
-	if heard > n/2 {
-		t.Errorf("%d of %d heartbeats are delivered", heard, n)
+	if delivered > n/2 {
+		t.Errorf("%d of %d heartbeats are delivered", delivered, n)
 	}
 }
 
-// heardBehindPause sends n heartbeats over TLS behind a pause, and counts those that are delivered.
-func heardBehindPause(t *testing.T, n uint64) (heard int) {
+// deliveredAfterPause sends n heartbeats over TLS after a pause, and counts those that are delivered.
+func deliveredAfterPause(t *testing.T, n uint64) (delivered int) {
 	ca := certs.NewAuthority(t)
 	a, b := open(t, member(t, ca, "127.0.0.1", ca)), open(t, member(t, ca, "127.0.0.1", ca))
 	c := connect(t, a, b)
@@ -112,14 +112,14 @@ func heardBehindPause(t *testing.T, n uint64) (heard int) {
 		t.Fatal(err)
 	}
 	b.next(t)
-	b.ahead.Add(int64(2 * pauseLeast))
+	b.ahead.Add(int64(2 * pauseMin))
 	for i := range n { // b stops reading when its channel is full
 		if err := c.SendMessageBatch(batched(pb.Message{Type: pb.Heartbeat, To: 2, From: 1, Hint: i + 1})); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for last := uint64(0); last < n; heard++ {
+	for last := uint64(0); last < n; delivered++ {
 		last = b.next(t).Requests[0].Hint
 	}
-	return heard
+	return delivered
 }

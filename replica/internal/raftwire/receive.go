@@ -25,7 +25,7 @@ const (
 	frameMax   = 5 * time.Second
 	frameBytes = 1 << 20 // a second is added to frameMax for each of these
 
-	lookEvery = 2 * time.Second
+	deadlineCheckInterval = 2 * time.Second
 )
 
 // Errors of incomplete or wrong input.
@@ -34,9 +34,8 @@ var (
 	errSlow = errors.New("raftwire: the rest of a message did not arrive in time")
 )
 
-// patient reads from a connection under a time limit that changes with every frame. Setting a deadline is expensive, so it is done only now and then.
-// When one passes, patient checks how much time has really gone.
-type patient struct {
+// deadlineReader reads from a connection under a time limit that changes with every frame. Setting a deadline is expensive, so it is done only periodically. When one expires, deadlineReader checks how much time has really passed.
+type deadlineReader struct {
 	net.Conn
 	limit time.Duration
 	since time.Time // when the time was first read since limit was set; zero if it was not
@@ -44,24 +43,24 @@ type patient struct {
 }
 
 // expect starts to wait for bytes that may take up to limit. It notices a delay up to two checks later.
-func (p *patient) expect(limit time.Duration) {
+func (p *deadlineReader) expect(limit time.Duration) {
 	p.limit, p.since = limit, time.Time{}
 }
 
-func (p *patient) Read(b []byte) (int, error) {
+func (p *deadlineReader) Read(b []byte) (int, error) {
 	for {
 		n, err := p.Conn.Read(b)
 		if n > 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if err := p.look(time.Now()); err != nil {
+		if err := p.checkDeadline(time.Now()); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// look checks the time when a deadline has passed.
-func (p *patient) look(now time.Time) error {
+// checkDeadline checks the time when a deadline has passed.
+func (p *deadlineReader) checkDeadline(now time.Time) error {
 	if p.since.IsZero() {
 		p.since = now
 	}
@@ -71,39 +70,38 @@ func (p *patient) look(now time.Time) error {
 	return p.SetReadDeadline(now.Add(p.every))
 }
 
-// frames splits a stream into frames.
-type frames struct {
-	conn      *patient
+// frameReader splits a stream into frames.
+type frameReader struct {
+	conn      *deadlineReader
 	buf       *bufio.Reader
 	encrypted bool
-	below     *records // under TLS
+	below     *tlsRecordReader // under TLS
 	large     []byte
-	held      int // bytes in buf of the last returned frame
+	consumed  int // bytes in buf of the last returned frame
 }
 
-func newFrames(conn net.Conn, encrypted bool) (*frames, error) {
-	p := &patient{Conn: conn, every: lookEvery}
-	p.expect(frameMax) // a client that connects has something to say
-	f := &frames{conn: p, buf: bufio.NewReaderSize(p, readBuffer), encrypted: encrypted}
+func newFrameReader(conn net.Conn, encrypted bool) (*frameReader, error) {
+	p := &deadlineReader{Conn: conn, every: deadlineCheckInterval}
+	p.expect(frameMax) // a client that connects is expected to send at once
+	f := &frameReader{conn: p, buf: bufio.NewReaderSize(p, readBuffer), encrypted: encrypted}
 	if s, ok := conn.(*tls.Conn); ok {
-		f.below, _ = s.NetConn().(*records)
+		f.below, _ = s.NetConn().(*tlsRecordReader)
 	}
 	return f, conn.SetReadDeadline(time.Now().Add(p.every))
 }
 
-// read returns the next frame. Its payload is good until the next call. It returns io.EOF if the stream ended between two frames, and errFarewell if
-// the sender announced the end.
-func (f *frames) read() (uint16, []byte, error) {
-	if f.held > 0 {
-		if _, err := f.buf.Discard(f.held); err != nil {
+// read returns the next frame. Its payload is valid until the next call. It returns io.EOF if the stream ended between two frames, and errEndOfStream if the sender announced the end.
+func (f *frameReader) read() (uint16, []byte, error) {
+	if f.consumed > 0 {
+		if _, err := f.buf.Discard(f.consumed); err != nil {
 			return 0, nil, err
 		}
-		f.held = 0
+		f.consumed = 0
 	}
 	start, err := f.buf.Peek(magicSize)
 	switch {
 	case err != nil && len(start) > 0:
-		return 0, nil, torn(err)
+		return 0, nil, unexpectedEOF(err)
 	case err == errSlow:
 		return 0, nil, errIdle
 	case err != nil:
@@ -115,7 +113,7 @@ func (f *frames) read() (uint16, []byte, error) {
 	f.conn.expect(frameMax)
 	head, err := f.buf.Peek(headerSize)
 	if err != nil {
-		return 0, nil, torn(err)
+		return 0, nil, unexpectedEOF(err)
 	}
 	h, err := parseHeader(head)
 	if err != nil {
@@ -132,14 +130,14 @@ func (f *frames) read() (uint16, []byte, error) {
 	return h.method, payload, nil
 }
 
-// payload reads the payload behind a header.
-func (f *frames) payload(h header) ([]byte, error) {
+// payload reads the payload after a header.
+func (f *frameReader) payload(h header) ([]byte, error) {
 	f.conn.expect(frameMax + time.Duration(h.size/frameBytes)*time.Second)
 	if whole := headerSize + int(h.size); whole <= f.buf.Size() {
 		frame, err := f.buf.Peek(whole)
-		f.held = whole
+		f.consumed = whole
 		if err != nil {
-			return nil, torn(err)
+			return nil, unexpectedEOF(err)
 		}
 		return frame[headerSize:], nil
 	}
@@ -150,34 +148,34 @@ func (f *frames) payload(h header) ([]byte, error) {
 }
 
 // more reports whether the whole next frame has arrived, so that read would not wait. The last payload stays good.
-func (f *frames) more() bool {
-	rest := f.buf.Buffered() - f.held
+func (f *frameReader) more() bool {
+	rest := f.buf.Buffered() - f.consumed
 	if rest == 0 && f.below != nil {
 		return f.below.more()
 	}
 	if rest < headerSize {
 		return false
 	}
-	b, err := f.buf.Peek(f.held + headerSize)
-	if err != nil || parseMagic(b[f.held:]) != nil {
+	b, err := f.buf.Peek(f.consumed + headerSize)
+	if err != nil || parseMagic(b[f.consumed:]) != nil {
 		return false
 	}
-	h, err := parseHeader(b[f.held:])
+	h, err := parseHeader(b[f.consumed:])
 	return err == nil && uint64(rest-headerSize) >= h.size
 }
 
 // readLarge reads a payload that does not fit the buffer. It allocates at most twice the bytes that have arrived.
-func (f *frames) readLarge(size int) ([]byte, error) {
+func (f *frameReader) readLarge(size int) ([]byte, error) {
 	b := f.large[:0]
 	for len(b) < size {
-		room := min(size, max(2*len(b), largeFirst, cap(b)))
-		if cap(b) < room {
-			b = append(make([]byte, 0, room), b...)
+		capacity := min(size, max(2*len(b), largeFirst, cap(b)))
+		if cap(b) < capacity {
+			b = append(make([]byte, 0, capacity), b...)
 		}
-		n, err := io.ReadFull(f.buf, b[len(b):room])
+		n, err := io.ReadFull(f.buf, b[len(b):capacity])
 		b = b[:len(b)+n]
 		if err != nil {
-			return nil, torn(err)
+			return nil, unexpectedEOF(err)
 		}
 	}
 	if f.large = nil; cap(b) <= largeKeep {
@@ -186,8 +184,8 @@ func (f *frames) readLarge(size int) ([]byte, error) {
 	return b, nil
 }
 
-// torn returns the error of a stream that ended within a frame.
-func torn(err error) error {
+// unexpectedEOF returns the error of a stream that ended within a frame.
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}
@@ -215,7 +213,7 @@ func decodeMessages(payload []byte) (pb.MessageBatch, error) {
 	}
 	for i := range batch.Requests {
 		if batch.Requests[i].To == 0 {
-			return pb.MessageBatch{}, errNobody
+			return pb.MessageBatch{}, errNoReceiver
 		}
 	}
 	return batch, nil

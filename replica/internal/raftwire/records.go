@@ -8,24 +8,24 @@ import (
 
 const (
 	recordHeader  = 5        // kind, version, length
-	recordLeast   = 64       // a shorter record has no frame: dragonboat's own transport writes the beginning of a frame separately
+	recordMin     = 64       // a shorter record has no frame: dragonboat's own transport writes the beginning of a frame separately
 	recordFull    = 16 << 10 // a frame in a longer record continues in the next one
 	recordsBuffer = 64 << 10
 )
 
-// records reads ahead of TLS, and passes on at most one record at a time. So if the next record has arrived, it begins where buf does. TLS itself
+// tlsRecordReader reads ahead of TLS, and passes on at most one record at a time. So if the next record has arrived, it begins where buf does. TLS itself
 // does not say whether more has arrived.
-type records struct {
+type tlsRecordReader struct {
 	net.Conn
 	buf  *bufio.Reader
 	rest int // bytes of the present record that are not passed on yet
 }
 
-func newRecords(conn net.Conn) *records {
-	return &records{Conn: conn, buf: bufio.NewReaderSize(conn, recordsBuffer)}
+func newTLSRecordReader(conn net.Conn) *tlsRecordReader {
+	return &tlsRecordReader{Conn: conn, buf: bufio.NewReaderSize(conn, recordsBuffer)}
 }
 
-func (r *records) Read(b []byte) (int, error) {
+func (r *tlsRecordReader) Read(b []byte) (int, error) {
 	if r.rest == 0 {
 		head, err := r.buf.Peek(recordHeader)
 		if err != nil {
@@ -39,7 +39,7 @@ func (r *records) Read(b []byte) (int, error) {
 }
 
 // more reports whether another frame that fits into one record has arrived.
-func (r *records) more() bool {
+func (r *tlsRecordReader) more() bool {
 	if r.rest > 0 || r.buf.Buffered() < recordHeader {
 		return false
 	}
@@ -48,7 +48,7 @@ func (r *records) more() bool {
 		return false
 	}
 	size := recordSize(head)
-	return size >= recordLeast && size < recordFull && size <= r.buf.Buffered()
+	return size >= recordMin && size < recordFull && size <= r.buf.Buffered()
 }
 
 func recordSize(head []byte) int { return recordHeader + int(binary.BigEndian.Uint16(head[3:])) }

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	refusalsMax  = 64              // hosts that are remembered
-	refusalAgain = time.Hour       // after which the log names a host once more
-	refusalLasts = 5 * time.Minute // after the last attempt; a member tries again every few seconds
+	refusalsMax        = 64              // hosts that are remembered
+	refusalLogInterval = time.Hour       // after which the log names a host once more
+	refusalTTL         = 5 * time.Minute // after the last attempt; a member tries again every few seconds
 )
 
 // Refusal is a host with which a TLS handshake at Raft's port failed: one side did not accept the other's certificate, or there was none.
@@ -29,11 +29,11 @@ type Refusal struct {
 // refusedError is the reason of a Refusal.
 type refusedError struct{ error }
 
-// handshakeFault tells a refusal from a connection that broke, and from one that does not speak TLS.
-func handshakeFault(err error) error {
+// handshakeError distinguishes a refused certificate from a broken connection, and from one that does not speak TLS.
+func handshakeError(err error) error {
 	whole := fmt.Errorf("raftwire: handshake: %w", err)
 	var other tls.RecordHeaderError
-	if !unusual(err) || errors.As(err, &other) || errors.Is(err, context.DeadlineExceeded) {
+	if !isNoteworthy(err) || errors.As(err, &other) || errors.Is(err, context.DeadlineExceeded) {
 		return whole
 	}
 	return refusedError{whole}
@@ -42,26 +42,26 @@ func handshakeFault(err error) error {
 // refusals keeps the log from naming a host at each of its attempts, and lists the hosts whose certificates were refused. The zero value is
 // ready; any goroutine may use it.
 type refusals struct {
-	mu      sync.Mutex
-	told    map[string]time.Time // by host and error
-	refused map[string]Refusal   // by host
+	mu       sync.Mutex
+	loggedAt map[string]time.Time // by host and error
+	refused  map[string]Refusal   // by host
 }
 
 func (r *refusals) isNew(from string, err error, now time.Time) bool {
 	about := hostOf(from) + " " + err.Error()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last, known := r.told[about]; known && now.Sub(last) < refusalAgain {
+	if last, known := r.loggedAt[about]; known && now.Sub(last) < refusalLogInterval {
 		return false
 	}
-	if r.told == nil || len(r.told) >= refusalsMax {
-		r.told = map[string]time.Time{}
+	if r.loggedAt == nil || len(r.loggedAt) >= refusalsMax {
+		r.loggedAt = map[string]time.Time{}
 	}
-	r.told[about] = now
+	r.loggedAt[about] = now
 	return true
 }
 
-// refuse notes a refusal.
+// refuse records a refusal.
 func (r *refusals) refuse(from string, err error, now time.Time) {
 	host := hostOf(from)
 	r.mu.Lock()
@@ -75,7 +75,7 @@ func (r *refusals) refuse(from string, err error, now time.Time) {
 	r.refused[host] = Refusal{Host: host, Reason: err.Error(), at: now}
 }
 
-// accept ends the refusal of a host, whose certificate is good now.
+// accept clears the refusal of a host whose certificate is valid now.
 func (r *refusals) accept(from string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +86,7 @@ func (r *refusals) list(now time.Time) (list []Refusal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for host, one := range r.refused {
-		if now.Sub(one.at) > refusalLasts {
+		if now.Sub(one.at) > refusalTTL {
 			delete(r.refused, host)
 			continue
 		}

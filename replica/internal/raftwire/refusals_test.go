@@ -22,7 +22,7 @@ func TestRefusals(t *testing.T) {
 		{"10.0.0.1:2", bad, time.Second, false}, // the next attempt
 		{"10.0.0.1:3", worse, 0, true},
 		{"10.0.0.2:1", bad, 0, true},
-		{"10.0.0.1:4", bad, refusalAgain, true},
+		{"10.0.0.1:4", bad, refusalLogInterval, true},
 	} {
 		now = now.Add(c.after)
 		if got := r.isNew(c.from, c.err, now); got != c.want {
@@ -32,8 +32,8 @@ func TestRefusals(t *testing.T) {
 	for i := range 2 * refusalsMax {
 		r.isNew(strconv.Itoa(i)+":1", bad, now)
 	}
-	if len(r.told) > refusalsMax {
-		t.Errorf("%d hosts are remembered, want %d at most", len(r.told), refusalsMax)
+	if len(r.loggedAt) > refusalsMax {
+		t.Errorf("%d hosts are remembered, want %d at most", len(r.loggedAt), refusalsMax)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestRefusalsEnd(t *testing.T) {
 		want []string
 	}{
 		{"two hosts", func() { r.refuse("10.0.0.2:1", errors.New("no"), now); r.refuse("[::1]:1", errors.New("old"), now) }, []string{"10.0.0.2 no", "::1 old"}},
-		{"another attempt", func() { now = now.Add(refusalLasts); r.refuse("10.0.0.2:2", errors.New("never"), now) }, []string{"10.0.0.2 never", "::1 old"}},
+		{"another attempt", func() { now = now.Add(refusalTTL); r.refuse("10.0.0.2:2", errors.New("never"), now) }, []string{"10.0.0.2 never", "::1 old"}},
 		{"silence", func() { now = now.Add(1) }, []string{"10.0.0.2 never"}},
 		{"a good certificate", func() { r.accept("10.0.0.2:3") }, nil},
 		{"too many", func() {

@@ -9,28 +9,28 @@ import (
 
 const handshakeMax = 5 * time.Second
 
-// gathering puts the records of one message, 16 KiB each, into one write. TLS would write each by itself.
-type gathering struct {
+// coalescingConn puts the records of one message, 16 KiB each, into one write. TLS would write each by itself.
+type coalescingConn struct {
 	net.Conn
-	hold bool // collect writes instead of passing them on
-	buf  []byte
+	buffering bool // collect writes instead of passing them on
+	buf       []byte
 }
 
-func (g *gathering) Write(b []byte) (int, error) {
-	if !g.hold {
+func (g *coalescingConn) Write(b []byte) (int, error) {
+	if !g.buffering {
 		return g.Conn.Write(b)
 	}
 	g.buf = append(g.buf, b...)
 	return len(b), nil
 }
 
-// secured is an encrypted connection to another node. Only one goroutine writes.
-type secured struct {
+// tlsConn is an encrypted connection to another node. Only one goroutine writes.
+type tlsConn struct {
 	*tls.Conn
-	below *gathering
+	below *coalescingConn
 }
 
-func (s *secured) Write(b []byte) (int, error) {
+func (s *tlsConn) Write(b []byte) (int, error) {
 	sealed, err := s.seal(b)
 	if err != nil {
 		return 0, err
@@ -42,30 +42,30 @@ func (s *secured) Write(b []byte) (int, error) {
 }
 
 // seal returns b in encrypted form. It is good until the next call.
-func (s *secured) seal(b []byte) ([]byte, error) {
+func (s *tlsConn) seal(b []byte) ([]byte, error) {
 	if cap(s.below.buf) > bufferKeep {
 		s.below.buf = nil
 	}
-	s.below.buf, s.below.hold = s.below.buf[:0], true
+	s.below.buf, s.below.buffering = s.below.buf[:0], true
 	_, err := s.Conn.Write(b)
-	s.below.hold = false
+	s.below.buffering = false
 	return s.below.buf, err
 }
 
-// secure encrypts conn by the client's side of a handshake.
-func secure(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
-	below := &gathering{Conn: conn}
-	s := &secured{tls.Client(below, config), below}
-	return s, shake(ctx, s.Conn)
+// clientHandshake encrypts conn by performing the client's side of a handshake.
+func clientHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
+	below := &coalescingConn{Conn: conn}
+	s := &tlsConn{tls.Client(below, config), below}
+	return s, handshake(ctx, s.Conn)
 }
 
-// accepted is secure for the server's side of a handshake. That side writes nothing but a farewell.
-func accepted(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
-	s := tls.Server(newRecords(conn), config)
-	return s, shake(ctx, s)
+// serverHandshake is clientHandshake for the server's side. That side writes nothing but an end marker.
+func serverHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
+	s := tls.Server(newTLSRecordReader(conn), config)
+	return s, handshake(ctx, s)
 }
 
-func shake(ctx context.Context, conn *tls.Conn) error {
+func handshake(ctx context.Context, conn *tls.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, handshakeMax)
 	defer cancel()
 	return conn.HandshakeContext(ctx)

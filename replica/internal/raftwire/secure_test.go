@@ -86,8 +86,8 @@ func TestStrangersAreRefused(t *testing.T) {
 	}
 }
 
-// TestCertificatesAreReadAnew replaces all files of two running nodes. A faulty file is logged, and the previous one stays in use.
-func TestCertificatesAreReadAnew(t *testing.T) {
+// TestCertificatesAreReloaded replaces all files of two running nodes. A faulty file is logged, and the previous one stays in use.
+func TestCertificatesAreReloaded(t *testing.T) {
 	ca, next := certs.NewAuthority(t), certs.NewAuthority(t)
 	var ids []*certs.Identity
 	var nodes []*node

@@ -13,55 +13,55 @@ import (
 )
 
 const (
-	writeMax     = 5 * time.Second // for a piece
-	writeRenew   = time.Second     // the deadline may be this much nearer than writeMax
-	writePiece   = 2 << 20
-	bufferKeep   = 3 << 20 // a larger buffer is not kept for the next message
-	farewellMax  = 2 * time.Second
-	farewellWait = time.Minute // for the answer, while the other side writes gigabytes to its disk
+	writeMax              = 5 * time.Second // for a piece
+	writeRenew            = time.Second     // the deadline may be this much nearer than writeMax
+	writePiece            = 2 << 20
+	bufferKeep            = 3 << 20 // a larger buffer is not kept for the next message
+	endMarkerWriteTimeout = 2 * time.Second
+	endMarkerAckTimeout   = time.Minute // for the answer, while the other side writes gigabytes to its disk
 )
 
 // outgoing writes frames to another node. It is used by one goroutine.
 type outgoing struct {
-	conn      net.Conn
-	sent      *atomic.Int64 // counts the bytes of frames
-	encrypted bool
-	end       func() bool // stops watching the context that conn was made with
-	buf       []byte
-	deadline  time.Time // of conn's writes
+	conn         net.Conn
+	sent         *atomic.Int64 // counts the bytes of frames
+	encrypted    bool
+	stopWatching func() bool // stops watching the context that conn was made with
+	buf          []byte
+	deadline     time.Time // of conn's writes
 }
 
-// chunks sends a snapshot for dragonboat.
-type chunks struct {
+// snapshotConn sends a snapshot for dragonboat.
+type snapshotConn struct {
 	outgoing
 	ended bool
 }
 
-var _ raftio.ISnapshotConnection = (*chunks)(nil)
+var _ raftio.ISnapshotConnection = (*snapshotConn)(nil)
 
 // SendChunk returns when the kernel has the chunk, or with the last one when the other side has them all. Then dragonboat's leader assumes that the
 // member has the snapshot. If the member soon says that it does not, the leader sends another one.
-func (c *chunks) SendChunk(chunk pb.Chunk) error {
+func (c *snapshotConn) SendChunk(chunk pb.Chunk) error {
 	err := c.send(methodChunk, &chunk, chunk.Size())
 	if err == nil && chunk.IsLastChunk() {
-		c.farewell()
+		c.finish()
 	}
 	return err
 }
 
 // Close closes the connection.
-func (c *chunks) Close() {
-	c.farewell()
+func (c *snapshotConn) Close() {
+	c.finish()
 	c.close()
 }
 
-// farewell returns when the other side has confirmed all chunks, or after a time limit.
-func (c *chunks) farewell() {
+// finish returns when the other side has confirmed all chunks, or after a time limit.
+func (c *snapshotConn) finish() {
 	if c.ended {
 		return
 	}
 	c.ended = true
-	if writeFarewell(c.conn) != nil || c.conn.SetReadDeadline(time.Now().Add(farewellWait)) != nil {
+	if writeEndMarker(c.conn) != nil || c.conn.SetReadDeadline(time.Now().Add(endMarkerAckTimeout)) != nil {
 		return
 	}
 	var answer [magicSize]byte
@@ -69,7 +69,7 @@ func (c *chunks) farewell() {
 }
 
 func (o *outgoing) close() {
-	o.end()
+	o.stopWatching()
 	_ = o.conn.Close()
 }
 
@@ -82,7 +82,7 @@ func (o *outgoing) send(method uint16, m pb.Marshaler, size int) error {
 	return o.write(frame)
 }
 
-// frame encodes m, which takes at most size bytes, behind its header. The result is good until the next call.
+// frame encodes m, which takes at most size bytes, after its header. The result is valid until the next call.
 func (o *outgoing) frame(method uint16, m pb.Marshaler, size int) ([]byte, error) {
 	if cap(o.buf) < headerSize+size {
 		o.buf = make([]byte, headerSize+size)
@@ -123,11 +123,11 @@ func (o *outgoing) write(frame []byte) error {
 	return nil
 }
 
-// writeFarewell ends a stream of chunks, or confirms its end.
-func writeFarewell(conn net.Conn) error {
-	if err := conn.SetWriteDeadline(time.Now().Add(farewellMax)); err != nil {
+// writeEndMarker ends a stream of chunks, or confirms its end.
+func writeEndMarker(conn net.Conn) error {
+	if err := conn.SetWriteDeadline(time.Now().Add(endMarkerWriteTimeout)); err != nil {
 		return err
 	}
-	_, err := conn.Write(binary.BigEndian.AppendUint16(nil, farewell))
+	_, err := conn.Write(binary.BigEndian.AppendUint16(nil, endMarker))
 	return err
 }

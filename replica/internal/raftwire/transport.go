@@ -20,7 +20,7 @@ import (
 const (
 	dialMax     = 5 * time.Second
 	keepAlive   = 10 * time.Second
-	acceptMax   = 512 // connections at once: a few for each member, so that strangers cannot use up all descriptors
+	acceptMax   = 512 // concurrent connections: a few for each member, so that unknown hosts cannot use up all descriptors
 	acceptPause = 50 * time.Millisecond
 )
 
@@ -42,7 +42,7 @@ func (t *Transport) Limit(connections int) {
 
 // Create is called once.
 func (t *Transport) Create(c config.NodeHostConfig, deliver raftio.MessageHandler, take raftio.ChunkHandler) raftio.ITransport {
-	t.config, t.deliver, t.take = c, deliver, take
+	t.config, t.deliver, t.onChunk = c, deliver, take
 	return t
 }
 
@@ -54,7 +54,7 @@ type Transport struct {
 	log     *slog.Logger
 	config  config.NodeHostConfig
 	deliver raftio.MessageHandler
-	take    raftio.ChunkHandler
+	onChunk raftio.ChunkHandler
 	limit   int      // of accepted connections
 	names   []string // see Allow
 	clock   func() time.Time
@@ -70,7 +70,7 @@ type Transport struct {
 	closed bool
 
 	refused  refusals
-	direct   direct
+	direct   directConns
 	received atomic.Int64
 	in, out  atomic.Int64 // bytes of frames
 }
@@ -175,7 +175,7 @@ func (t *Transport) add(conn net.Conn) error {
 		case err == nil || t.ctx.Err() != nil:
 		case errors.As(err, &refused):
 			t.refused.refuse(from, err, t.clock())
-		case unusual(err) && t.refused.isNew(from, err, t.clock()):
+		case isNoteworthy(err) && t.refused.isNew(from, err, t.clock()):
 			t.log.Warn("A connection to Raft's port was closed", "from", from, "err", err)
 		default:
 			t.log.Debug("A connection to Raft's port ended", "from", from, "err", err)
@@ -191,8 +191,8 @@ func (t *Transport) remove(conn net.Conn) {
 	delete(t.conns, conn)
 }
 
-// unusual tells errors that the operator should know of from those that a dying node causes.
-func unusual(err error) bool {
+// isNoteworthy distinguishes errors that the operator should know about from those that a dying node causes.
+func isNoteworthy(err error) bool {
 	var network *net.OpError
 	if errors.As(err, &network) {
 		return network.Op == "remote error" // the other side ended the handshake
@@ -205,31 +205,31 @@ func (t *Transport) serve(conn net.Conn) error {
 	if err := tune(conn); err != nil {
 		return err
 	}
-	conn = quickly(conn)
+	conn = withRawReads(conn)
 	secure := t.serverTLS()
 	if secure != nil {
 		var err error
-		if conn, err = accepted(t.ctx, conn, secure); err != nil {
-			return handshakeFault(err)
+		if conn, err = serverHandshake(t.ctx, conn, secure); err != nil {
+			return handshakeError(err)
 		}
 		t.refused.accept(conn.RemoteAddr().String())
 	}
-	in, err := newFrames(conn, secure != nil)
+	in, err := newFrameReader(conn, secure != nil)
 	if err != nil {
 		return err
 	}
-	late := late{more: in.more}
+	filters := pauseFilter{more: in.more}
 	for {
 		method, payload, err := in.read()
 		switch {
 		case err == io.EOF:
 			return nil
-		case err == errFarewell:
-			return writeFarewell(conn)
+		case err == errEndOfStream:
+			return writeEndMarker(conn)
 		case err != nil:
 			return err
 		}
-		if more, err := t.receive(method, payload, &late); err != nil || !more {
+		if more, err := t.receive(method, payload, &filters); err != nil || !more {
 			return err
 		}
 	}
@@ -241,15 +241,15 @@ func (t *Transport) Bytes() (in, out int64) { return t.in.Load(), t.out.Load() }
 // Received returns the number of messages received.
 func (t *Transport) Received() int64 { return t.received.Load() }
 
-// late thins the heartbeats, and the answers to them, that a paused member reads or sends at its end, on one connection.
-type late struct {
-	answers    answers
-	heartbeats heartbeats
+// pauseFilter drops the redundant heartbeats that a paused member reads when it resumes, and the redundant responses that it sends, on one connection.
+type pauseFilter struct {
+	responses  responseFilter
+	heartbeats heartbeatFilter
 	more       func() bool // reports whether the next frame has arrived
 }
 
 // receive delivers one payload, and reports whether to read the next.
-func (t *Transport) receive(method uint16, payload []byte, late *late) (more bool, err error) {
+func (t *Transport) receive(method uint16, payload []byte, filters *pauseFilter) (more bool, err error) {
 	t.in.Add(int64(headerSize + len(payload)))
 	if method == methodMessages {
 		batch, err := decodeMessages(payload)
@@ -258,8 +258,8 @@ func (t *Transport) receive(method uint16, payload []byte, late *late) (more boo
 		}
 		t.received.Add(int64(len(batch.Requests)))
 		now := t.clock()
-		late.answers.thin(&batch, now)
-		if late.heartbeats.thin(&batch, now, late.more); len(batch.Requests) > 0 {
+		filters.responses.filter(&batch, now)
+		if filters.heartbeats.filter(&batch, now, filters.more); len(batch.Requests) > 0 {
 			t.deliver(batch)
 		}
 		return true, nil
@@ -268,7 +268,7 @@ func (t *Transport) receive(method uint16, payload []byte, late *late) (more boo
 	if err := decode(&chunk, payload); err != nil {
 		return false, err
 	}
-	return t.take(chunk), nil // dragonboat logs the reason
+	return t.onChunk(chunk), nil // dragonboat logs the reason
 }
 
 // GetConnection connects to a node for messages. The connection ends with ctx, or when it is closed.
@@ -277,8 +277,8 @@ func (t *Transport) GetConnection(ctx context.Context, target string) (raftio.IC
 	if err != nil {
 		return nil, err
 	}
-	m := &messages{outgoing: o, direct: &t.direct}
-	m.now.init(o.conn)
+	m := &messageConn{outgoing: o, directConns: &t.direct}
+	m.nonblocking.init(o.conn)
 	return m, nil
 }
 
@@ -288,7 +288,7 @@ func (t *Transport) GetSnapshotConnection(ctx context.Context, target string) (r
 	if err != nil {
 		return nil, err
 	}
-	return &chunks{outgoing: o}, nil
+	return &snapshotConn{outgoing: o}, nil
 }
 
 func (t *Transport) connect(ctx context.Context, target string) (outgoing, error) {
@@ -304,9 +304,9 @@ func (t *Transport) connect(ctx context.Context, target string) (outgoing, error
 	if err := tune(conn); err != nil {
 		return outgoing{}, errors.Join(err, conn.Close())
 	}
-	o := outgoing{conn: conn, sent: &t.out, encrypted: config != nil, end: context.AfterFunc(ctx, func() { _ = conn.Close() })}
+	o := outgoing{conn: conn, sent: &t.out, encrypted: config != nil, stopWatching: context.AfterFunc(ctx, func() { _ = conn.Close() })}
 	if config != nil {
-		if o.conn, err = secure(ctx, conn, config); err != nil {
+		if o.conn, err = clientHandshake(ctx, conn, config); err != nil {
 			o.close()
 			return outgoing{}, fmt.Errorf("raftwire: handshake with %s: %w", target, err)
 		}

@@ -18,7 +18,7 @@ import (
 	pb "github.com/lni/dragonboat/v4/raftpb"
 )
 
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // node is a transport that records what it receives.
 type node struct {
@@ -74,21 +74,21 @@ func (n *node) next(t *testing.T) pb.MessageBatch {
 	select {
 	case b := <-n.messages:
 		return b
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatalf("no message arrived; its log:\n%s", n.log)
 		panic("unreachable")
 	}
 }
 
 // connect opens a connection for messages to n.
-func connect(t *testing.T, from, to *node) *messages {
+func connect(t *testing.T, from, to *node) *messageConn {
 	t.Helper()
 	c, err := from.GetConnection(t.Context(), to.address())
 	if err != nil {
 		t.Fatalf("GetConnection: %v", err)
 	}
 	t.Cleanup(c.Close)
-	return c.(*messages)
+	return c.(*messageConn)
 }
 
 func TestMessagesArrive(t *testing.T) {
@@ -146,7 +146,7 @@ func TestBadBytes(t *testing.T) {
 		{"checksum", crc, errPayload.Error()},
 		{"size", sealed(long), errSize.Error()},
 		{"encoding", frameOf(methodMessages, []byte("no protobuf")), errEncoding.Error()},
-		{"receiver", frameOf(methodMessages, payloadOf(&nobody)), errNobody.Error()},
+		{"receiver", frameOf(methodMessages, payloadOf(&nobody)), errNoReceiver.Error()},
 		{"chunk", frameOf(methodChunk, []byte("no protobuf")), errEncoding.Error()},
 	} {
 		conn, err := net.Dial("tcp", b.address())
@@ -156,7 +156,7 @@ func TestBadBytes(t *testing.T) {
 		if _, err := conn.Write(c.wire); err != nil {
 			t.Fatal(err)
 		}
-		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 		if n, err := conn.Read(make([]byte, 1)); n > 0 || err == nil {
 			t.Errorf("%s: answered with %d bytes, %v", c.name, n, err)
 		}
@@ -179,7 +179,7 @@ func TestBadBytes(t *testing.T) {
 func await(cond func() bool) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !cond() && time.Now().Before(end); {
+	for end := time.Now().Add(testTimeout); !cond() && time.Now().Before(end); {
 		<-tick.C
 	}
 }
@@ -310,7 +310,7 @@ func TestLastChunkEndsWithItsContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer peer.Close()
-	for got := []byte{0}; !bytes.HasSuffix(got, binary.BigEndian.AppendUint16(nil, farewell)); {
+	for got := []byte{0}; !bytes.HasSuffix(got, binary.BigEndian.AppendUint16(nil, endMarker)); {
 		next := make([]byte, 1)
 		if _, err := peer.Read(next); err != nil {
 			t.Fatal(err)
@@ -321,7 +321,7 @@ func TestLastChunkEndsWithItsContext(t *testing.T) {
 	select {
 	case <-sent:
 		c.Close()
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("SendChunk still waits")
 	}
 }
@@ -343,7 +343,7 @@ func TestTooManyConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_ = conn.SetReadDeadline(time.Now().Add(patience))
+	_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
 	if _, err := io.ReadAll(conn); err != nil && !strings.Contains(err.Error(), "reset") {
 		t.Errorf("the third connection: %v", err)
 	}

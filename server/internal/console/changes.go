@@ -10,136 +10,136 @@ import (
 
 // Limits on how much is shown of writes.
 const (
-	shownMax  = 12  // changes of one write
-	changeMax = 200 // bytes of a value
-	looksMax  = 60  // reads of the past, to find previous values
+	changesShownMax = 12  // changes of one write
+	changeBytesMax  = 200 // bytes of a value
+	lookupsMax      = 60  // reads of old versions, to find previous values
 )
 
 // Write is one revision in a key's history.
 type Write struct {
-	Revision string   `json:"rev"`
-	At       int64    `json:"at"`               // seconds since 1970; 0 if not known
-	Client   Text     `json:"client,omitempty"` // that made it; empty if not known
-	Node     Text     `json:"node,omitempty"`   // to which the client was connected
-	Changes  []Change `json:"changes"`
-	More     int      `json:"more,omitempty"` // changes that are left out
-	Cut      bool     `json:"cut,omitempty"`  // there are others, which were not read
+	Revision  string   `json:"rev"`
+	At        int64    `json:"at"`               // seconds since 1970; 0 if not known
+	Client    Text     `json:"client,omitempty"` // the client that made the write; empty if not known
+	Node      Text     `json:"node,omitempty"`   // to which the client was connected
+	Changes   []Change `json:"changes"`
+	More      int      `json:"more,omitempty"` // changes that are left out
+	Truncated bool     `json:"cut,omitempty"`  // there are further changes, which were not read
 
 	main uint64
 }
 
 // Change is what a write did to the key or to one of its elements.
 type Change struct {
-	Kind    string `json:"kind"`              // as HISTORY says it, or "touch": another time to live, or another name
-	Type    string `json:"type,omitempty"`    // of the key
-	Count   int    `json:"count,omitempty"`   // elements of a collection that was created
-	Element *Piece `json:"element,omitempty"` // that has a name
-	Before  *Piece `json:"before,omitempty"`  // nil if there was nothing
-	After   *Piece `json:"after,omitempty"`
-	Gone    bool   `json:"gone,omitempty"` // the previous value is compacted
+	Kind            string   `json:"kind"`              // as in HISTORY, or "touch" for a new time to live or a new name
+	Type            string   `json:"type,omitempty"`    // of the key
+	Count           int      `json:"count,omitempty"`   // elements of a collection that was created
+	Element         *Excerpt `json:"element,omitempty"` // the element's name, if it has one
+	Before          *Excerpt `json:"before,omitempty"`  // nil if there was nothing
+	After           *Excerpt `json:"after,omitempty"`
+	BeforeCompacted bool     `json:"gone,omitempty"` // the previous value is compacted
 
-	name string // of the element
-	look bool   // Before is not known yet
+	name        string // of the element
+	needsLookup bool   // Before is not known yet
 }
 
-// reader follows a key through the rows of HISTORY, oldest first, so that each change finds the previous value:
+// historyReader replays the rows of HISTORY for a key, oldest first, to find the previous value of each change:
 //
 //	create hash, put a 1, put b 1 | put a 2 | remove b
 //	created, a hash of 2 fields   | a 1 -> 2 | b 1 -> removed
-type reader struct {
-	kind      string // type of the key; "" while it is not known
-	whole     bool   // all that the key holds is in has
+type historyReader struct {
+	keyType   string // type of the key; "" while it is not known
+	complete  bool   // values has the whole content of the key
 	compacted uint64
-	has       map[string]*Piece // by element, "" for the value of a string; nil: it is not there
-	list      []Write           // oldest first
+	values    map[string]*Excerpt // by element, "" for the value of a string; nil if the element does not exist
+	list      []Write             // oldest first
 }
 
 // readHistory reads rows of HISTORY, newest first. now is the type that the key has after the newest row. Among rows up to the compacted revision,
 // those of some elements may be missing.
-func readHistory(rows []client.Reply, now string, compacted uint64) *reader {
-	h := &reader{has: map[string]*Piece{}, compacted: compacted}
+func readHistory(rows []client.Reply, now string, compacted uint64) *historyReader {
+	h := &historyReader{values: map[string]*Excerpt{}, compacted: compacted}
 	for i, r := range slices.Backward(rows) {
 		if len(r.List) < 3 {
 			continue
 		}
-		kind, what := r.List[1].Text, r.List[2]
+		kind, payload := r.List[1].Text, r.List[2]
 		if i == len(rows)-1 && kind != "create" && kind != "set" {
-			h.kind = now
+			h.keyType = now
 		}
 		rev, _, _ := strings.Cut(r.List[0].Text, "-")
 		if n := len(h.list); n == 0 || h.list[n-1].Revision != rev {
 			main, _ := strconv.ParseUint(rev, 10, 64)
 			w := Write{Revision: rev, main: main}
-			w.origin(r.List)
+			w.readOrigin(r.List)
 			h.list = append(h.list, w)
 		}
-		h.add(&h.list[len(h.list)-1], kind, what)
+		h.add(&h.list[len(h.list)-1], kind, payload)
 	}
 	return h
 }
 
-// origin reads client, node and second from a row.
-func (w *Write) origin(row []client.Reply) {
+// readOrigin reads client, node and second from a row.
+func (w *Write) readOrigin(row []client.Reply) {
 	if len(row) < 7 {
 		return
 	}
 	w.Client, w.At = Text(row[4].Text), client.Number(row[6].Text)
-	if !strings.HasPrefix(row[4].Text, ownPrefix) {
+	if !strings.HasPrefix(row[4].Text, serverClientPrefix) {
 		w.Node = Text(row[5].Text)
 	}
 }
 
-// ownPrefix begins the names of changes that no client asked for, such as expiry. All members make them, whichever of them proposes.
-const ownPrefix = "server: "
+// serverClientPrefix begins the client name of changes that no client requested, such as expiry. All members make them, whichever member proposes them.
+const serverClientPrefix = "server: "
 
-func (h *reader) add(w *Write, kind string, what client.Reply) {
+func (h *historyReader) add(w *Write, kind string, payload client.Reply) {
 	c := Change{Kind: kind}
 	switch kind {
 	case "create":
-		h.kind, h.whole, h.has = what.Text, w.main > h.compacted, map[string]*Piece{}
+		h.keyType, h.complete, h.values = payload.Text, w.main > h.compacted, map[string]*Excerpt{}
 	case "del":
-		c.Before, c.look = h.before("")
-		h.kind, h.whole, h.has = "", true, map[string]*Piece{}
+		c.Before, c.needsLookup = h.before("")
+		h.keyType, h.complete, h.values = "", true, map[string]*Excerpt{}
 	case "set":
-		if h.kind != "" && h.kind != "string" && what.Text == h.kind {
+		if h.keyType != "" && h.keyType != "string" && payload.Text == h.keyType {
 			c.Kind = "touch"
 			break
 		}
-		c.Before, c.look = h.before("")
-		c.After = piece(what.Text, changeMax)
-		h.kind, h.whole, h.has = "string", true, map[string]*Piece{"": c.After}
+		c.Before, c.needsLookup = h.before("")
+		c.After = excerpt(payload.Text, changeBytesMax)
+		h.keyType, h.complete, h.values = "string", true, map[string]*Excerpt{"": c.After}
 	case "put":
-		h.put(&c, what)
+		h.put(&c, payload)
 		if n := len(w.Changes); n > 0 && w.Changes[0].Kind == "create" && w.Changes[n-1].Kind == "create" {
-			w.Changes[n-1].Count++ // it was made with this element
+			w.Changes[n-1].Count++ // the collection was created with this element
 			return
 		}
 	case "remove":
-		if what.Null {
+		if payload.Null {
 			break // an item of a list
 		}
-		c.name, c.Element = what.Text, piece(what.Text, changeMax)
-		if c.Before, c.look = h.before(c.name); h.kind == "set" {
-			c.Before, c.look = nil, false // a member holds nothing
+		c.name, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
+		if c.Before, c.needsLookup = h.before(c.name); h.keyType == "set" {
+			c.Before, c.needsLookup = nil, false // a set member has no value
 		}
-		h.has[c.name] = nil
+		h.values[c.name] = nil
 	}
-	c.Type = h.kind
+	c.Type = h.keyType
 	w.Changes = append(w.Changes, c)
 }
 
-// put reads an element: field and value, member and score, id and fields, or a member or an item alone.
-func (h *reader) put(c *Change, what client.Reply) {
-	if len(what.List) < 2 {
-		if h.kind == "list" {
-			c.After = piece(what.Text, changeMax)
+// put reads an element: field and value, member and score, ID and fields, or just a member or an item.
+func (h *historyReader) put(c *Change, payload client.Reply) {
+	if len(payload.List) < 2 {
+		if h.keyType == "list" {
+			c.After = excerpt(payload.Text, changeBytesMax)
 			return
 		}
-		c.name, c.Element = what.Text, piece(what.Text, changeMax)
-		h.has[c.name] = &Piece{}
+		c.name, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
+		h.values[c.name] = &Excerpt{}
 		return
 	}
-	value := what.List[1]
+	value := payload.List[1]
 	text := value.Text
 	for i, part := range value.List {
 		if i > 0 {
@@ -147,66 +147,66 @@ func (h *reader) put(c *Change, what client.Reply) {
 		}
 		text += part.Text
 	}
-	c.name, c.Element = what.List[0].Text, piece(what.List[0].Text, changeMax)
-	c.Before, c.look = h.before(c.name)
-	c.After = piece(text, changeMax)
-	h.has[c.name] = c.After
+	c.name, c.Element = payload.List[0].Text, excerpt(payload.List[0].Text, changeBytesMax)
+	c.Before, c.needsLookup = h.before(c.name)
+	c.After = excerpt(text, changeBytesMax)
+	h.values[c.name] = c.After
 }
 
-// before returns the previous value of an element. look is set if the past has to be asked for it.
-func (h *reader) before(name string) (was *Piece, look bool) {
-	was, known := h.has[name]
-	return was, !known && !h.whole
+// before returns the previous value of an element. needsLookup is true if it must be read from an old version.
+func (h *historyReader) before(name string) (was *Excerpt, needsLookup bool) {
+	was, known := h.values[name]
+	return was, !known && !h.complete
 }
 
 // writes returns the writes newest first. If older rows follow, the oldest write may lack some of its changes. Then it is left to the next page.
-func (h *reader) writes(more bool) []Write {
+func (h *historyReader) writes(more bool) []Write {
 	list := h.list
 	if more && len(list) > 1 {
 		list = list[1:]
 	} else if more && len(list) == 1 {
-		list[0].Cut = true
+		list[0].Truncated = true
 	}
 	for i := range list {
-		if n := len(list[i].Changes) - shownMax; n > 0 {
-			list[i].Changes, list[i].More = list[i].Changes[:shownMax], n
+		if n := len(list[i].Changes) - changesShownMax; n > 0 {
+			list[i].Changes, list[i].More = list[i].Changes[:changesShownMax], n
 		}
 	}
 	slices.Reverse(list)
 	return list
 }
 
-// lookBack asks the past for the previous values that this page of history does not tell.
-func (a *asker) lookBack(key string, list []Write, compacted uint64) {
-	looks := 0
+// lookUpPrevious reads from old versions the previous values that this page of history does not contain.
+func (a *querier) lookUpPrevious(key string, list []Write, compacted uint64) {
+	lookups := 0
 	for i := range list {
 		for j := range list[i].Changes {
 			c := &list[i].Changes[j]
-			if !c.look {
+			if !c.needsLookup {
 				continue
 			}
-			if looks++; list[i].main <= max(compacted, 1) || looks > looksMax {
-				c.Gone = list[i].main > 1
+			if lookups++; list[i].main <= max(compacted, 1) || lookups > lookupsMax {
+				c.BeforeCompacted = list[i].main > 1
 				continue
 			}
 			var err error
-			if c.Before, err = a.past(key, list[i].main-1, c.name); err != nil {
-				c.Gone = true
+			if c.Before, err = a.valueAt(key, list[i].main-1, c.name); err != nil {
+				c.BeforeCompacted = true
 			}
 		}
 	}
 }
 
-// past returns what an element held at a revision, or a string if element is "". It returns nil if there was nothing.
-func (a *asker) past(key string, at uint64, element string) (*Piece, error) {
-	t, err := a.at(at, "TYPE", key)
+// valueAt returns the value of an element at a revision, or that of a string if element is "". It returns nil if there was none.
+func (a *querier) valueAt(key string, at uint64, element string) (*Excerpt, error) {
+	t, err := a.doAt(at, "TYPE", key)
 	if err != nil {
 		return nil, err
 	}
 	var args []string
 	switch t.Text {
 	case "string":
-		args = []string{"GETRANGE", key, "0", strconv.Itoa(changeMax)}
+		args = []string{"GETRANGE", key, "0", strconv.Itoa(changeBytesMax)}
 	case "hash":
 		args = []string{"HGET", key, element}
 	case "zset":
@@ -214,9 +214,9 @@ func (a *asker) past(key string, at uint64, element string) (*Piece, error) {
 	default:
 		return nil, nil // a member or an entry has no value
 	}
-	r, err := a.at(at, args...)
+	r, err := a.doAt(at, args...)
 	if err != nil || r.Null {
 		return nil, err
 	}
-	return piece(r.Text, changeMax), nil
+	return excerpt(r.Text, changeBytesMax), nil
 }

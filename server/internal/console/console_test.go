@@ -57,7 +57,7 @@ func TestGuards(t *testing.T) {
 			t.Errorf("%s: the policy is %q", name, csp)
 		}
 	}
-	if r := request(c, "POST", Path+"keys", `{"key":"`+strings.Repeat("x", askedMax)+`"}`, nil); r.StatusCode != http.StatusRequestEntityTooLarge {
+	if r := request(c, "POST", Path+"keys", `{"key":"`+strings.Repeat("x", requestBytesMax)+`"}`, nil); r.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("a question of a megabyte: %d", r.StatusCode)
 	}
 }
@@ -130,7 +130,7 @@ func TestSessionsEnd(t *testing.T) {
 			break
 		}
 	}
-	if age := now.Sub(time.Unix(1e9, 0)); age < sessionMax-idleMax || age > sessionMax {
+	if age := now.Sub(time.Unix(1e9, 0)); age < sessionAgeMax-idleMax || age > sessionAgeMax {
 		t.Errorf("a session in use lived for %v", age)
 	}
 	if _, ok := l.find("a", password, now.Add(time.Minute)); ok {
@@ -148,42 +148,42 @@ func TestSessionsEnd(t *testing.T) {
 	}
 }
 
-func TestTurns(t *testing.T) {
+func TestConcurrencyLimits(t *testing.T) {
 	c := newConsole(t, &fakeNode{})
-	one := &session{turn: make(chan struct{}, 1)}
+	one := &session{semaphore: make(chan struct{}, 1)}
 	ctx, cancel := context.WithCancel(t.Context())
-	if !c.takeTurn(ctx, one) {
+	if !c.acquire(ctx, one) {
 		t.Fatal("the first question has no turn")
 	}
 	cancel()
-	if c.takeTurn(ctx, one) {
+	if c.acquire(ctx, one) {
 		t.Error("a session has two questions at work")
 	}
-	c.endTurn(one)
-	for range atOnceMax {
-		c.takeTurn(t.Context(), &session{turn: make(chan struct{}, 1)})
+	c.release(one)
+	for range concurrentMax {
+		c.acquire(t.Context(), &session{semaphore: make(chan struct{}, 1)})
 	}
-	if c.takeTurn(ctx, one) || len(one.turn) != 0 {
+	if c.acquire(ctx, one) || len(one.semaphore) != 0 {
 		t.Error("the node has too many questions at work, or the session kept its turn")
 	}
 }
 
-// TestMayAsk checks that the list has no command that writes, or whose cost has no limit.
-func TestMayAsk(t *testing.T) {
+// TestAllowedCommands checks that the list has no command that writes, or whose cost has no limit.
+func TestAllowedCommands(t *testing.T) {
 	for command, want := range map[string]bool{
 		"GETRANGE k 0 9": true, "at 5 hscan k 0": true, "AT 5 AT 4 SET k v": false, "RAFT MEMBERS": true, "raft alarm list": true,
 		"RAFT ALARM DISARM": false, "RAFT REMOVE x": false, "RAFT": false, "CONFIG SET quota-bytes 1": false, "CONFIG GET requirepass": false,
 		"SET k v": false, "KEYS *": false, "MONITOR": false, "HGETALL k": false, "SMEMBERS k": false, "SORT k": false, "AT 5": false, "": false,
 		"AT 5 DEL k": false, "CLIENT KILL x": false, "CLIENT NO-TOUCH ON": true,
 	} {
-		if got := mayAsk(strings.Fields(command)); got != want {
+		if got := isAllowed(strings.Fields(command)); got != want {
 			t.Errorf("%q: %t, want %t", command, got, want)
 		}
 	}
 }
 
 func TestWritesAreNotSent(t *testing.T) {
-	a, err := newConsole(t, &fakeNode{}).ask(t.Context(), 0, false)
+	a, err := newConsole(t, &fakeNode{}).connect(t.Context(), 0, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,10 +204,10 @@ func TestText(t *testing.T) {
 			t.Errorf("%q became %s and %q: %v", s, b, back, err)
 		}
 	}
-	if p := piece("añb", 2); p.Text != "a" || p.Size != 4 {
+	if p := excerpt("añb", 2); p.Text != "a" || p.Size != 4 {
 		t.Errorf("a character was cut: %q of %d", p.Text, p.Size)
 	}
-	if p := piece("\xff\xff\xff\xff\xff\xff", 5); len(p.Text) != 5 {
+	if p := excerpt("\xff\xff\xff\xff\xff\xff", 5); len(p.Text) != 5 {
 		t.Errorf("%d bytes, want 5", len(p.Text))
 	}
 }
@@ -215,7 +215,7 @@ func TestText(t *testing.T) {
 func TestAnswersAreBounded(t *testing.T) {
 	c := newConsole(t, &fakeNode{})
 	w := httptest.NewRecorder()
-	c.reply(w, 200, strings.Repeat("x", answerMax), "")
+	c.reply(w, 200, strings.Repeat("x", responseBytesMax), "")
 	b, err := io.ReadAll(w.Result().Body)
 	if err != nil || !strings.Contains(string(b), "too long") {
 		t.Errorf("%d bytes: %v", len(b), err)

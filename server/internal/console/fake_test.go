@@ -32,21 +32,21 @@ func (n *fakeNode) State(context.Context) string { return n.state }
 func (n *fakeNode) DialMember(context.Context, string) (*client.Conn, error) {
 	return n.Dial()
 }
-func (n *fakeNode) When(revision uint64) int64        { return 1000 + int64(revision) }
-func (n *fakeNode) RevisionAt(second int64) uint64    { return 7 }
-func (n *fakeNode) Journal() []Line                   { return nil }
-func (n *fakeNode) Password(string) string            { return n.password }
-func (n *fakeNode) Admits(_, password string) bool    { return password == n.password }
-func (n *fakeNode) Become(*client.Conn, string) error { return nil }
-func (n *fakeNode) May(_, _ string, _ ...string) bool { return true }
-func (n *fakeNode) Trusts(string) bool                { return n.trusts }
-func (n *fakeNode) Hosts() []string                   { return []string{"10.0.0.1", "db.example"} }
-func (n *fakeNode) WrongPassword(from string)         { n.wrong = append(n.wrong, from) }
+func (n *fakeNode) RevisionTime(revision uint64) int64    { return 1000 + int64(revision) }
+func (n *fakeNode) RevisionAt(second int64) uint64        { return 7 }
+func (n *fakeNode) Journal() []Line                       { return nil }
+func (n *fakeNode) PasswordFingerprint(string) string     { return n.password }
+func (n *fakeNode) CheckPassword(_, password string) bool { return password == n.password }
+func (n *fakeNode) SwitchUser(*client.Conn, string) error { return nil }
+func (n *fakeNode) MayRun(_, _ string, _ ...string) bool  { return true }
+func (n *fakeNode) Trusts(string) bool                    { return n.trusts }
+func (n *fakeNode) Hosts() []string                       { return []string{"10.0.0.1", "db.example"} }
+func (n *fakeNode) ReportWrongPassword(from string)       { n.wrong = append(n.wrong, from) }
 
 func (n *fakeNode) Dial() (*client.Conn, error) {
 	near, far := net.Pipe()
 	go n.serve(far)
-	return client.Over(near), nil
+	return client.NewConn(near), nil
 }
 
 func (n *fakeNode) serve(conn net.Conn) {

@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// lasts writes a time by its two largest units, to the second.
-func lasts(d time.Duration) string {
+// formatDuration formats a duration by its two largest units, down to seconds.
+func formatDuration(d time.Duration) string {
 	s := int64(d / time.Second)
 	switch {
 	case s >= 86400:
@@ -22,8 +22,8 @@ func lasts(d time.Duration) string {
 	return fmt.Sprintf("%d s", s)
 }
 
-// rough is a time by its largest unit.
-func rough(d time.Duration) string {
+// formatRoughDuration formats a duration by its largest unit.
+func formatRoughDuration(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
 		return fmt.Sprintf("%d days", d/(24*time.Hour))
@@ -35,8 +35,8 @@ func rough(d time.Duration) string {
 	return fmt.Sprintf("%d s", d/time.Second)
 }
 
-// took writes a short time in milliseconds, with more digits the shorter it is. From a second on it writes seconds.
-func took(d time.Duration) string {
+// formatLatency formats a duration in milliseconds, with more decimals the shorter it is. From one second on it uses seconds.
+func formatLatency(d time.Duration) string {
 	if d >= time.Second {
 		return strconv.FormatFloat(d.Round(100*time.Millisecond).Seconds(), 'f', -1, 64) + " s"
 	}
@@ -51,7 +51,7 @@ func took(d time.Duration) string {
 	return strconv.FormatFloat(ms, 'f', digits, 64) + " ms"
 }
 
-func size(bytes int64) string {
+func formatSize(bytes int64) string {
 	switch {
 	case bytes >= 10<<30:
 		return fmt.Sprintf("%d GB", bytes>>30)
@@ -63,8 +63,8 @@ func size(bytes int64) string {
 	return fmt.Sprintf("%d bytes", bytes)
 }
 
-// grouped puts a narrow space between each three digits of a long number.
-func grouped(digits string) string {
+// groupDigits puts a narrow space between each three digits of a long number.
+func groupDigits(digits string) string {
 	if len(digits) < 4 {
 		return digits
 	}
@@ -78,7 +78,7 @@ func grouped(digits string) string {
 	return b.String()
 }
 
-// printable escapes what cannot be seen in a name, and the mark of code in the sentences of the page.
+// printable escapes invisible characters in a name, and the backtick, which marks code in the page's sentences.
 func printable(text string) string {
 	hidden := func(r rune) bool { return !unicode.IsPrint(r) || r == '`' }
 	if strings.IndexFunc(text, hidden) < 0 {

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-func TestVerdict(t *testing.T) {
-	member := func(name, role string, heard bool) Member {
-		return Member{Name: name, Role: role, Address: name + ":6379", heard: heard, silent: 621 * time.Second, self: name == "a"}
+func TestSummary(t *testing.T) {
+	member := func(name, role string, responded bool) Member {
+		return Member{Name: name, Role: role, Address: name + ":6379", reachable: responded, unreachableFor: 621 * time.Second, self: name == "a"}
 	}
 	a, b, c := member("a", "leader", true), member("b", "voter", true), member("c", "voter", true)
 	lostB, lostC, learner := member("b", "voter", false), member("c", "voter", false), member("l", "learner", false)
@@ -29,31 +29,31 @@ func TestVerdict(t *testing.T) {
 		"above the quota": {[]Member{a, b, c}, "NOSPACE", false, "bad", "Writes that grow the data are refused."},
 		"a slow link":     {[]Member{a, b, c}, "SLOWLINK", false, "warn", "Reads and writes work. SLOWLINK, b: why."},
 	} {
-		g := &Group{Members: test.members, at: time.Unix(621, 0)}
+		g := &Group{Members: test.members, queriedAt: time.Unix(621, 0)}
 		if test.alarm != "" {
 			g.Alarms = []Alarm{{test.alarm, "b", "why"}}
 		}
-		v := judge(g, !test.without)
+		v := summarize(g, !test.without)
 		if says := v.Title + " " + v.Text; v.State != test.state || !strings.HasPrefix(says, test.says) {
 			t.Errorf("%s: %s, %s\nwant %s, %s", name, v.State, says, test.state, test.says)
 		}
 	}
 }
 
-func TestMarks(t *testing.T) {
+func TestSeverities(t *testing.T) {
 	for alarms, want := range map[string]string{
 		"": "ok ok ok", "NOSPACE:a": "bad bad bad", "FULLDISK:a": "bad ok ok", "FULLDISK:a FULLDISK:b": "bad bad bad",
 		"NOMEMORY:b LOWDISK:c": "ok bad warn", "CORRUPT:c": "ok ok bad",
 	} {
-		g := &Group{works: true, Members: []Member{{Name: "a", Works: true}, {Name: "b", Works: true}, {Name: "c", Works: true}}}
+		g := &Group{hasQuorum: true, Members: []Member{{Name: "a", Responding: true}, {Name: "b", Responding: true}, {Name: "c", Responding: true}}}
 		for a := range strings.FieldsSeq(alarms) {
 			name, member, _ := strings.Cut(a, ":")
 			g.Alarms = append(g.Alarms, Alarm{Name: name, Member: member})
 		}
 		var marks []string
 		for _, m := range g.Members {
-			m.mark(g)
-			marks = append(marks, m.Mark)
+			m.setSeverity(g)
+			marks = append(marks, m.Severity)
 		}
 		if got := strings.Join(marks, " "); got != want {
 			t.Errorf("%s: %s, want %s", alarms, got, want)
@@ -61,12 +61,12 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-func TestFollowingGroupIsNotGreen(t *testing.T) {
+func TestReplicaGroupIsNotGreen(t *testing.T) {
 	g, err := newConsole(t, &fakeNode{replies: map[string]string{
 		"RAFT INFO": wire([]any{"node", "1"}), "RAFT MEMBERS": wire([]any{[]any{"node", "1", "role", "voter"}}),
 		"INFO server clients memory replication revisions": wire("slave_read_only:1\r\n"),
 	}}).readGroup(t.Context(), spanShort)
-	if err != nil || g.Verdict.State != "warn" || g.Members[0].State != "refuses writes" {
+	if err != nil || g.Summary.State != "warn" || g.Members[0].State != "refuses writes" {
 		t.Errorf("%+v, %v", g, err)
 	}
 }
@@ -96,9 +96,9 @@ func TestJournal(t *testing.T) {
 
 func TestFormat(t *testing.T) {
 	for got, want := range map[string]string{
-		lasts(59 * time.Second): "59 s", lasts(621 * time.Second): "10 min 21 s", lasts(49 * time.Hour): "2 d 1 h",
-		took(412 * time.Microsecond): "0.4 ms", took(122 * time.Millisecond): "122 ms", took(1530 * time.Millisecond): "1.5 s", took(time.Minute): "60 s", took(41 * time.Microsecond): "0.04 ms",
-		grouped("253669"): "253\u202f669", grouped("999"): "999", size(92 << 20): "92 MB", size(3): "3 bytes",
+		formatDuration(59 * time.Second): "59 s", formatDuration(621 * time.Second): "10 min 21 s", formatDuration(49 * time.Hour): "2 d 1 h",
+		formatLatency(412 * time.Microsecond): "0.4 ms", formatLatency(122 * time.Millisecond): "122 ms", formatLatency(1530 * time.Millisecond): "1.5 s", formatLatency(time.Minute): "60 s", formatLatency(41 * time.Microsecond): "0.04 ms",
+		groupDigits("253669"): "253\u202f669", groupDigits("999"): "999", formatSize(92 << 20): "92 MB", formatSize(3): "3 bytes",
 		printable("a`b\x1b"): `a\u0060b\u001b`,
 	} {
 		if got != want {
@@ -109,7 +109,7 @@ func TestFormat(t *testing.T) {
 
 func TestSlow(t *testing.T) {
 	entry := func(client string, at, us int64, name string) SlowCommand {
-		return SlowCommand{Client: client, At: at, us: us, Took: took(time.Duration(us) * time.Microsecond), name: name}
+		return SlowCommand{Client: client, At: at, us: us, Took: formatLatency(time.Duration(us) * time.Microsecond), name: name}
 	}
 	s := &Slow{}
 	s.rank([]SlowCommand{entry("a", 100, 9e3, "GET"), entry("b", 90, 12e3, "SORT"), entry("b", 95, 515e3, "LRANGE"), entry("b", 96, 20e3, "SORT"), entry("a", 10, 1e6, "OLD")}, 50)
@@ -123,7 +123,7 @@ func TestSlow(t *testing.T) {
 	usage := map[string]*Usage{}
 	addUsage(usage, "cmdstat_get:calls=3,usec=300,usec_per_call=100.00,rejected_calls=1,failed_calls=1\r\nlatency_percentiles_usec_get:p50=4.0,p99=2500.5\r\ncmdstat_raft|hello:calls=9,usec=900\r\n")
 	addUsage(usage, "cmdstat_get:calls=1000,usec=100\r\ncmdstat_config|get:calls=1,usec=100\r\nlatency_percentiles_usec_get:p50=3.0,p99=9000\r\n")
-	s.share(usage)
+	s.fillUsage(usage)
 	if len(s.Usage) != 2 || s.Usage[0].Command != "GET" || s.Usage[0].Share != 0.8 || s.Usage[0].Calls != "1\u202f003" || s.Usage[0].P99 != "9.00" || s.Usage[0].Failed != "2" || s.Usage[1].Command != "CONFIG GET" {
 		t.Errorf("%+v", s.Usage)
 	}

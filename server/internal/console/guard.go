@@ -11,12 +11,11 @@ import (
 	"time"
 )
 
-// bodyMax is the time that a request may take to arrive.
-const bodyMax = 5 * time.Second
+// bodyTimeout is the time that a request may take to arrive.
+const bodyTimeout = 5 * time.Second
 
-// foreign returns why a request must be refused before anything else is looked at, or "". Another web page may make a browser send requests to this node.
-// It can do that by DNS rebinding, which shows in the Host header, or across origins, which shows in Origin.
-func (c *Console) foreign(r *http.Request) string {
+// checkOrigin returns why a request must be refused before any other processing, or "". Another web page may make a browser send requests to this node, either by DNS rebinding, which shows in the Host header, or across origins, which shows in Origin.
+func (c *Console) checkOrigin(r *http.Request) string {
 	if !c.isOwnHost(r) {
 		return "this node is not called by that name: use its address, or set cluster-announce-ip"
 	}
@@ -53,10 +52,10 @@ func hostOf(address string) string {
 	return strings.Trim(address, "[]")
 }
 
-// readAll takes the body of a request, which has to come at once.
-func readAll(w http.ResponseWriter, r *http.Request) ([]byte, error) {
-	if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyMax)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+// readBody reads the body of a request, which must arrive within bodyTimeout.
+func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return nil, err
 	}
-	return io.ReadAll(http.MaxBytesReader(w, r.Body, askedMax))
+	return io.ReadAll(http.MaxBytesReader(w, r.Body, requestBytesMax))
 }

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// journalMax is how many different lines of the log are kept, and lineMax how much of each.
+// journalMax is the number of distinct log lines in the journal, and lineMax the length of each.
 const (
 	journalMax = 200
 	lineMax    = 2000
 )
 
-// Line is a line of the node's log, with the number of times that it came.
+// Line is a line of the node's log, with the number of its occurrences.
 type Line struct {
 	Level string `json:"level"`
 	Text  string `json:"text"`
@@ -25,7 +25,7 @@ type Line struct {
 	Last  int64  `json:"last"`
 }
 
-// Journal keeps the newest lines of a log. A line that repeats is kept once, or a member that is lost would push all others out within minutes.
+// Journal stores the newest lines of a log. A repeated line is stored once; otherwise the messages about a lost member would push out all others within minutes.
 type Journal struct {
 	mu    sync.Mutex
 	lines []Line // oldest first, by Last
@@ -54,7 +54,7 @@ func (j *Journal) add(l Line) {
 	j.lines = append(j.lines, l)
 }
 
-// Handler passes records on to another handler and keeps them here.
+// Handler returns a handler that adds records to the journal and passes them on to next.
 func (j *Journal) Handler(next slog.Handler) slog.Handler {
 	return &journalHandler{journal: j, Handler: next}
 }
@@ -77,7 +77,7 @@ func (h *journalHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Time.IsZero() {
 		at = time.Now().UnixMilli()
 	}
-	h.journal.add(Line{Level: r.Level.String(), Text: short(r.Message), Attrs: short(strings.TrimSpace(b.String())), Count: 1, First: at, Last: at})
+	h.journal.add(Line{Level: r.Level.String(), Text: truncate(r.Message), Attrs: truncate(strings.TrimSpace(b.String())), Count: 1, First: at, Last: at})
 	return h.Handler.Handle(ctx, r)
 }
 
@@ -98,8 +98,8 @@ func writeAttr(b *strings.Builder, group string, a slog.Attr) {
 	b.WriteString(" " + group + a.Key + "=" + a.Value.Resolve().String())
 }
 
-// short cuts a line that would fill the page.
-func short(s string) string {
+// truncate shortens a line that would fill the page.
+func truncate(s string) string {
 	if len(s) <= lineMax {
 		return s
 	}

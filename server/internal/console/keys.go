@@ -10,64 +10,64 @@ import (
 
 // Limits of the list of keys.
 const (
-	scanStep    = "1000" // keys that one SCAN looks at: about 2 ms
-	scannedMax  = 100_000
-	scanTimeMax = time.Second
-	foundMax    = 20_000 // names that are held at a time
-	listedMax   = 300    // lines of the list
-	prefixLeast = 20     // keys with the same prefix that become one line
-	nameMax     = 300    // bytes of a name that are shown in the list
+	scanStep      = "1000" // keys that one SCAN looks at: about 2 ms
+	scannedMax    = 100_000
+	scanTimeMax   = time.Second
+	foundMax      = 20_000 // names collected per request
+	listedMax     = 300    // lines of the list
+	prefixKeysMin = 20     // keys with the same prefix that become one line
+	nameMax       = 300    // bytes of a name that are shown in the list
 )
 
-// keysQuestion asks for names. An empty Find is all.
-type keysQuestion struct {
+// keysRequest asks for key names. An empty Find matches all.
+type keysRequest struct {
 	DB     int    `json:"db"`
 	Find   Text   `json:"find"`
 	At     string `json:"at"`     // a revision, or "" for now
-	Ago    int64  `json:"ago"`    // seconds, in place of At
-	Cursor string `json:"cursor"` // where to go on
+	Ago    int64  `json:"ago"`    // seconds, instead of At
+	Cursor string `json:"cursor"` // where to continue
 }
 
 // Keys is the list on the second screen.
 type Keys struct {
-	At     string    `json:"at"`
-	Exact  *KeyLine  `json:"exact,omitempty"`
-	Lines  []KeyLine `json:"lines"`
-	More   int       `json:"more"`             // lines that are left out
-	Looked int       `json:"looked"`           // keys that were looked at
-	Total  int64     `json:"total"`            // -1 if the user may not count keys
-	Stale  bool      `json:"stale,omitempty"`  // there is no quorum
-	NoList string    `json:"nolist,omitempty"` // why the user gets no list
-	Cursor string    `json:"cursor,omitempty"` // set if there are more keys to look at
+	At      string    `json:"at"`
+	Exact   *KeyLine  `json:"exact,omitempty"`
+	Lines   []KeyLine `json:"lines"`
+	More    int       `json:"more"`             // lines that are left out
+	Scanned int       `json:"looked"`           // keys that were scanned
+	Total   int64     `json:"total"`            // -1 if the user may not count keys
+	Stale   bool      `json:"stale,omitempty"`  // there is no quorum
+	NoList  string    `json:"nolist,omitempty"` // why the user gets no list
+	Cursor  string    `json:"cursor,omitempty"` // set if there are more keys to scan
 }
 
-// KeyLine is a key, or the keys that begin alike.
+// KeyLine is a key, or all keys with a common prefix.
 type KeyLine struct {
-	Name  *Piece `json:"name"`
-	Type  string `json:"type,omitempty"`
-	Count int    `json:"count,omitempty"` // of keys that begin with Name
+	Name  *Excerpt `json:"name"`
+	Type  string   `json:"type,omitempty"`
+	Count int      `json:"count,omitempty"` // of keys that begin with Name
 }
 
-// revision reads one from a question; "" is now.
-func revision(text string) (uint64, error) {
+// parseRevision parses the revision of a request. It returns 0, the current revision, for "".
+func parseRevision(text string) (uint64, error) {
 	if text == "" {
 		return 0, nil
 	}
 	rev, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, fault{400, "that is no revision"}
+		return 0, httpError{400, "that is no revision"}
 	}
 	return rev, nil
 }
 
-func (c visit) keys(ctx context.Context, q keysQuestion) (any, error) {
-	at, err := revision(q.At)
+func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
+	at, err := parseRevision(q.At)
 	if err != nil {
 		return nil, err
 	}
 	if q.Ago > 0 {
 		if at = c.node.RevisionAt(time.Now().Unix() - q.Ago); at == 0 {
-			return nil, fault{200, "This node does not know the revision of that moment. It keeps times for as long as the history."}
+			return nil, httpError{200, "This node does not know the revision of that moment. It keeps times for as long as the history."}
 		}
 	}
 	a, err := c.open(ctx, q.DB)
@@ -75,12 +75,12 @@ func (c visit) keys(ctx context.Context, q keysQuestion) (any, error) {
 		return nil, err
 	}
 	defer a.close()
-	answer := &Keys{Total: a.total, Stale: a.stale, NoList: c.lacks("scan", "type")}
+	answer := &Keys{Total: a.total, Stale: a.stale, NoList: c.missingPermissions("scan", "type")}
 	if at > 0 {
 		answer.At = strconv.FormatUint(at, 10)
 	}
 	if q.Find != "" && q.Cursor == "" && c.may("type", string(q.Find)) {
-		if answer.Exact, err = a.exact(at, string(q.Find), c.may("history", string(q.Find))); err != nil {
+		if answer.Exact, err = a.findExact(at, string(q.Find), c.may("history", string(q.Find))); err != nil {
 			return nil, err
 		}
 	}
@@ -92,7 +92,7 @@ func (c visit) keys(ctx context.Context, q keysQuestion) (any, error) {
 		return nil, err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !c.may("type", name) })
-	answer.Lines = gather(names, literal(string(q.Find)))
+	answer.Lines = groupByPrefix(names, literalPrefix(string(q.Find)))
 	if n := len(answer.Lines) - listedMax; n > 0 {
 		answer.Lines, answer.More = answer.Lines[:listedMax], n
 	}
@@ -101,7 +101,7 @@ func (c visit) keys(ctx context.Context, q keysQuestion) (any, error) {
 		if l.Count > 0 || l.Name.Size > 0 {
 			continue
 		}
-		t, err := a.at(at, "TYPE", string(l.Name.Text))
+		t, err := a.doAt(at, "TYPE", string(l.Name.Text))
 		if err != nil {
 			return nil, err
 		}
@@ -110,14 +110,14 @@ func (c visit) keys(ctx context.Context, q keysQuestion) (any, error) {
 	return answer, nil
 }
 
-// exact finds the key of that very name. With deleted, it also finds one that only the history has.
-func (a *asker) exact(at uint64, name string, deleted bool) (*KeyLine, error) {
-	t, err := a.at(at, "TYPE", name)
+// findExact finds the key with exactly that name. With deleted, it also finds a key that exists only in history.
+func (a *querier) findExact(at uint64, name string, deleted bool) (*KeyLine, error) {
+	t, err := a.doAt(at, "TYPE", name)
 	if err != nil {
 		return nil, err
 	}
 	if t.Text != "none" {
-		return &KeyLine{Name: piece(name, nameMax), Type: t.Text}, nil
+		return &KeyLine{Name: excerpt(name, nameMax), Type: t.Text}, nil
 	}
 	if !deleted {
 		return nil, nil
@@ -126,57 +126,57 @@ func (a *asker) exact(at uint64, name string, deleted bool) (*KeyLine, error) {
 	if err != nil || len(last.List) == 0 {
 		return nil, err
 	}
-	return &KeyLine{Name: piece(name, nameMax), Type: "deleted"}, nil
+	return &KeyLine{Name: excerpt(name, nameMax), Type: "deleted"}, nil
 }
 
-// scan returns the names that match, and notes in the answer how far it came.
-func (a *asker) scan(at uint64, match, cursor string, answer *Keys) (names []string, err error) {
+// scan returns the matching names, and records its progress in answer.
+func (a *querier) scan(at uint64, match, cursor string, answer *Keys) (names []string, err error) {
 	if cursor == "" {
 		cursor = "0"
 	}
 	step, _ := strconv.Atoi(scanStep)
 	for began := time.Now(); ; {
-		r, err := a.at(at, "SCAN", cursor, "MATCH", match, "COUNT", scanStep)
+		r, err := a.doAt(at, "SCAN", cursor, "MATCH", match, "COUNT", scanStep)
 		if err != nil {
 			return nil, err
 		}
 		if len(r.List) != 2 {
-			return nil, fault{200, "SCAN gave no list"}
+			return nil, httpError{200, "SCAN gave no list"}
 		}
 		for _, name := range r.List[1].List {
 			names = append(names, name.Text)
 		}
-		answer.Looked += step
+		answer.Scanned += step
 		if cursor = r.List[0].Text; cursor == "0" {
 			return names, nil
 		}
-		if answer.Looked >= scannedMax || len(names) >= foundMax || time.Since(began) > scanTimeMax {
+		if answer.Scanned >= scannedMax || len(names) >= foundMax || time.Since(began) > scanTimeMax {
 			answer.Cursor = cursor
 			return names, nil
 		}
 	}
 }
 
-const globs = `*?[\`
+const globChars = `*?[\`
 
-// pattern is what SCAN matches: a word without signs of a pattern is the beginning of a name.
+// pattern returns the pattern for SCAN. Text without glob characters is taken as a prefix.
 func pattern(find string) string {
-	if strings.ContainsAny(find, globs) {
+	if strings.ContainsAny(find, globChars) {
 		return find
 	}
 	return find + "*"
 }
 
-// literal returns the beginning that all matching names share.
-func literal(find string) string {
-	if end := strings.IndexAny(find, globs); end >= 0 {
+// literalPrefix returns the prefix that all matching names share.
+func literalPrefix(find string) string {
+	if end := strings.IndexAny(find, globChars); end >= 0 {
 		return find[:end]
 	}
 	return find
 }
 
-// gather sorts names, and makes one line of many names that share a prefix. The prefix ends at the first colon behind the beginning.
-func gather(names []string, beginning string) []KeyLine {
+// groupByPrefix sorts names, and collapses many names with the same prefix into one line. The prefix ends at the first colon after beginning.
+func groupByPrefix(names []string, beginning string) []KeyLine {
 	slices.Sort(names)
 	names = slices.Compact(names) // SCAN may return a key twice
 	prefix := func(name string) string {
@@ -197,13 +197,13 @@ func gather(names []string, beginning string) []KeyLine {
 				end++
 			}
 		}
-		if end-i >= prefixLeast && len(p) <= nameMax {
-			lines = append(lines, KeyLine{Name: piece(p, nameMax), Count: end - i})
+		if end-i >= prefixKeysMin && len(p) <= nameMax {
+			lines = append(lines, KeyLine{Name: excerpt(p, nameMax), Count: end - i})
 			i = end
 			continue
 		}
 		for ; i < end; i++ {
-			lines = append(lines, KeyLine{Name: piece(names[i], nameMax)})
+			lines = append(lines, KeyLine{Name: excerpt(names[i], nameMax)})
 		}
 	}
 	return lines

@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 )
 
-func TestGather(t *testing.T) {
+func TestGroupByPrefix(t *testing.T) {
 	many := func(format string, n int) (list []string) {
 		for i := range n {
 			list = append(list, fmt.Sprintf(format, i))
@@ -30,7 +30,7 @@ func TestGather(t *testing.T) {
 		{"none", nil, "", ""},
 	} {
 		var got []string
-		for _, l := range gather(test.names, test.beginning) {
+		for _, l := range groupByPrefix(test.names, test.beginning) {
 			text := string(l.Name.Text)
 			if l.Count > 0 {
 				text += fmt.Sprintf("(%d)", l.Count)
@@ -61,8 +61,8 @@ func rows(lines string) (list []client.Reply) {
 	return list
 }
 
-// said writes changes as the page does: "5 a 1>2" and "?" for what has to be asked.
-func said(list []Write) string {
+// formatWrites formats changes as the page does: "5 a 1>2", with "?" for a value that needs a lookup.
+func formatWrites(list []Write) string {
 	var out []string
 	for _, w := range list {
 		line := w.Revision
@@ -74,7 +74,7 @@ func said(list []Write) string {
 			if c.Element != nil {
 				line += " " + string(c.Element.Text)
 			}
-			if c.look {
+			if c.needsLookup {
 				line += " ?"
 			} else if c.Before != nil {
 				line += " " + string(c.Before.Text)
@@ -83,7 +83,7 @@ func said(list []Write) string {
 				line += ">" + string(c.After.Text)
 			}
 		}
-		if w.Cut {
+		if w.Truncated {
 			line += " ..."
 		}
 		out = append(out, line)
@@ -91,7 +91,7 @@ func said(list []Write) string {
 	return strings.Join(out, "; ")
 }
 
-func TestHistoryTellsWhatWasBefore(t *testing.T) {
+func TestHistoryHasPreviousValues(t *testing.T) {
 	for _, test := range []struct {
 		name, rows, now string
 		more            bool
@@ -110,7 +110,7 @@ func TestHistoryTellsWhatWasBefore(t *testing.T) {
 		{"a set", "1 create set; 1 put x; 2 put y; 3 remove x", "set", false, "3 remove x; 2 put y; 1 create1"},
 		{"another type", "1 create set; 1 put x; 2 del; 2 set a", "string", false, "2 del set>a; 1 create1"},
 	} {
-		if got := said(readHistory(rows(test.rows), test.now, 0).writes(test.more)); got != test.want {
+		if got := formatWrites(readHistory(rows(test.rows), test.now, 0).writes(test.more)); got != test.want {
 			t.Errorf("%s: %s\nwant %s", test.name, got, test.want)
 		}
 	}
@@ -118,30 +118,30 @@ func TestHistoryTellsWhatWasBefore(t *testing.T) {
 
 // TestCompactedElementsAreAskedFor: the row of the creation stays in the history when those of its elements are gone.
 func TestCompactedElementsAreAskedFor(t *testing.T) {
-	if got, want := said(readHistory(rows("1 create hash; 5 put a 5; 6 put a 6"), "hash", 4).writes(false)), "6 put a 5>6; 5 put a ?>5; 1 create"; got != want {
+	if got, want := formatWrites(readHistory(rows("1 create hash; 5 put a 5; 6 put a 6"), "hash", 4).writes(false)), "6 put a 5>6; 5 put a ?>5; 1 create"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
 
-func TestKeyAsksThePast(t *testing.T) {
+func TestKeyReadsOldVersions(t *testing.T) {
 	history := wire([]any{[]any{"9-0", "put", []any{"a", "3"}, 4, "deploy-bot", "ams-2", 500}, []any{"8-0", "put", []any{"b", "2"}, 3, nil, nil, nil}})
 	n := &fakeNode{replies: map[string]string{
 		"DBSIZE": ":1\r\n", "TYPE h": "+hash\r\n", "HLEN h": ":2\r\n", "PTTL h": ":-1\r\n", "INFO revisions": wire("revision_compacted:7\r\n"),
 		"CONFIG GET history-max-age": wire([]any{"history-max-age", "600000"}), "HISTORY h REV WHO COUNT 2": history, "HISTORY h REV WHO COUNT 50": history,
 		"AT 8 TYPE h": "+hash\r\n", "AT 8 HGET h a": wire("1"),
 	}}
-	got, err := visit{newConsole(t, n), defaultUser}.key(t.Context(), keyQuestion{Key: "h"})
+	got, err := userConsole{newConsole(t, n), defaultUser}.key(t.Context(), keyRequest{Key: "h"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	k := got.(*Key)
-	if s := said(k.Writes); k.Kept != "10 min" || k.Size != 2 || len(k.Writes) != 2 {
+	if s := formatWrites(k.Writes); k.Retention != "10 min" || k.Size != 2 || len(k.Writes) != 2 {
 		t.Errorf("%+v, %s", k, s)
 	}
 	if w := k.Writes[0]; w.Changes[0].Before == nil || w.Changes[0].Before.Text != "1" || w.At != 500 || w.Client != "deploy-bot" || w.Node != "ams-2" {
 		t.Errorf("revision 9: %+v", w)
 	}
-	if w := k.Writes[1]; w.Changes[0].Gone || w.At != 0 || w.Client != "" {
+	if w := k.Writes[1]; w.Changes[0].BeforeCompacted || w.At != 0 || w.Client != "" {
 		t.Errorf("revision 8: %+v, and revision 7 can be read", w)
 	}
 }

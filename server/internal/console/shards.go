@@ -5,12 +5,11 @@ import (
 	"strings"
 )
 
-// askShards returns a row for each shard of the cluster: id, state, leader, slots, keys, bytes, and what is going on. There are none for a group
-// that is alone. The rest of the screen does not wait long for them.
-func (c *Console) askShards(ctx context.Context) (rows [][]string) {
-	ctx, cancel := context.WithTimeout(ctx, memberMax)
+// queryShards returns a row for each shard of the cluster: ID, state, leader, slots, keys, bytes, and current activity. It returns none if the group is not a shard. The rest of the screen does not wait long for them.
+func (c *Console) queryShards(ctx context.Context) (rows [][]string) {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	a, err := c.ask(ctx, 0, true)
+	a, err := c.connect(ctx, 0, true)
 	if err != nil {
 		return nil
 	}

@@ -16,25 +16,25 @@ import (
 
 // Limits of the third screen.
 const (
-	slowAsked  = "128" // entries of each node's slow log
-	slowShown  = 20    // lines of the list
-	dotsMax    = 600   // in the chart
-	argMax     = 100   // bytes of an argument
-	argsShown  = 8
-	usageShown = 10 // commands in the table of time
-	spanOfSlow = spanShort
+	slowlogCount  = "128" // entries of each node's slow log
+	slowShown     = 20    // lines of the list
+	dotsMax       = 600   // in the chart
+	argMax        = 100   // bytes of an argument
+	argsShown     = 8
+	usageShown    = 10 // commands in the table of time
+	slowChartSpan = spanShort
 )
 
 // Slow is the content of the third screen.
 type Slow struct {
 	Title     string        `json:"title"`
 	Text      string        `json:"text"`
-	Threshold string        `json:"threshold"` // the time from which a command counts as slow; "" if slow commands are not noted
+	Threshold string        `json:"threshold"` // the duration from which a command counts as slow; "" if the slow log is disabled
 	Total     int           `json:"total"`     // entries of the logs
 	Recent    int           `json:"recent"`    // entries of the chart
 	Entries   []SlowCommand `json:"entries"`   // the newest
 	Dots      []SlowDot     `json:"dots"`
-	Clients   []SlowClient  `json:"clients"`           // by the time of their slow commands, most first
+	Clients   []SlowClient  `json:"clients"`           // by the total time of their slow commands, descending
 	NoUsage   string        `json:"nousage,omitempty"` // why the user gets no Usage
 	Usage     []Usage       `json:"usage"`
 	Missing   []string      `json:"missing"` // members that gave no answer
@@ -44,12 +44,12 @@ type Slow struct {
 
 // SlowCommand is an entry of a slow log.
 type SlowCommand struct {
-	At     int64    `json:"at"` // seconds since 1970
-	Took   string   `json:"took"`
-	Args   []*Piece `json:"args"`
-	More   int      `json:"more,omitempty"` // arguments that are left out
-	Client string   `json:"client"`
-	Node   string   `json:"node"`
+	At     int64      `json:"at"` // seconds since 1970
+	Took   string     `json:"took"`
+	Args   []*Excerpt `json:"args"`
+	More   int        `json:"more,omitempty"` // arguments that are left out
+	Client string     `json:"client"`
+	Node   string     `json:"node"`
 
 	name string // of the command
 	us   int64
@@ -85,57 +85,57 @@ type Usage struct {
 	median, p99       float64
 }
 
-// amongMembers is the command that members send each other.
-const amongMembers = "raft"
+// memberCommand is the command that members send each other.
+const memberCommand = "raft"
 
-func (c visit) slow(ctx context.Context, _ struct{}) (any, error) {
-	if why := c.lacks("slowlog|get"); why != "" {
+func (c userConsole) slow(ctx context.Context, _ struct{}) (any, error) {
+	if why := c.missingPermissions("slowlog|get"); why != "" {
 		return &Slow{Title: "Slow commands are not shown.", Text: why}, nil
 	}
 	g, err := c.readGroup(ctx, spanShort)
 	if err != nil {
 		return nil, err
 	}
-	if g.Verdict.State == "wait" {
-		return nil, fault{200, g.Verdict.Title}
+	if g.Summary.State == "wait" {
+		return nil, httpError{200, g.Summary.Title}
 	}
-	own, err := c.ask(ctx, 0, true)
+	own, err := c.connect(ctx, 0, true)
 	if err != nil {
 		return nil, err
 	}
 	defer own.close()
-	s := &Slow{Span: int64(spanOfSlow / time.Second)}
+	s := &Slow{Span: int64(slowChartSpan / time.Second)}
 	limit, err := own.do("CONFIG", "GET", "slowlog-log-slower-than")
 	if err != nil {
 		return nil, err
 	}
 	if us := client.Number(limit.Pairs()["slowlog-log-slower-than"]); us >= 0 {
-		s.Threshold = took(time.Duration(us) * time.Microsecond)
+		s.Threshold = formatLatency(time.Duration(us) * time.Microsecond)
 	}
-	logs, usage := c.askSlow(ctx, own, g, s)
+	logs, usage := c.querySlowlogs(ctx, own, g, s)
 	s.rank(logs, time.Now().Unix()-s.Span)
-	if s.NoUsage = c.lacks("info"); s.NoUsage == "" {
-		s.share(usage)
+	if s.NoUsage = c.missingPermissions("info"); s.NoUsage == "" {
+		s.fillUsage(usage)
 	}
 	return s, nil
 }
 
-// askSlow asks all members that are heard, at the same time.
-func (c *Console) askSlow(ctx context.Context, own *asker, g *Group, s *Slow) (logs []SlowCommand, usage map[string]*Usage) {
-	ctx, cancel := context.WithTimeout(ctx, memberMax)
+// querySlowlogs queries all reachable members concurrently.
+func (c *Console) querySlowlogs(ctx context.Context, own *querier, g *Group, s *Slow) (logs []SlowCommand, usage map[string]*Usage) {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	usage = map[string]*Usage{}
 	for _, m := range g.Members {
-		if !m.heard {
+		if !m.reachable {
 			mu.Lock()
-			s.Lost, s.Missing = append(s.Lost, Member{Name: m.Name, Lost: m.Lost}), append(s.Missing, m.Name)
+			s.Lost, s.Missing = append(s.Lost, Member{Name: m.Name, LastContact: m.LastContact}), append(s.Missing, m.Name)
 			mu.Unlock()
 			continue
 		}
-		asked.Go(func() {
-			log, info, err := c.slowOf(ctx, own, &m)
+		wg.Go(func() {
+			log, info, err := c.querySlowlog(ctx, own, &m)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -146,22 +146,22 @@ func (c *Console) askSlow(ctx context.Context, own *asker, g *Group, s *Slow) (l
 			addUsage(usage, info)
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	slices.Sort(s.Missing)
 	return logs, usage
 }
 
-func (c *Console) slowOf(ctx context.Context, own *asker, m *Member) (log []SlowCommand, info string, err error) {
+func (c *Console) querySlowlog(ctx context.Context, own *querier, m *Member) (log []SlowCommand, info string, err error) {
 	a := own
 	if !m.self {
-		other, err := c.askOther(ctx, m.Address)
+		other, err := c.connectMember(ctx, m.Address)
 		if err != nil {
 			return nil, "", err
 		}
 		defer other.close()
 		a = other
 	}
-	r, err := a.do("SLOWLOG", "GET", slowAsked)
+	r, err := a.do("SLOWLOG", "GET", slowlogCount)
 	if err != nil {
 		return nil, "", err
 	}
@@ -175,24 +175,24 @@ func (c *Console) slowOf(ctx context.Context, own *asker, m *Member) (log []Slow
 	return log, text.Text, err
 }
 
-// readSlow reads an entry of a slow log. ok is false for what members ask each other.
+// readSlow parses an entry of a slow log. ok is false for commands between members.
 func readSlow(r client.Reply) (e SlowCommand, ok bool) {
 	if len(r.List) < 6 || len(r.List[3].List) == 0 {
 		return e, false
 	}
 	args := r.List[3].List
 	e = SlowCommand{id: client.Number(r.List[0].Text), At: client.Number(r.List[1].Text), us: client.Number(r.List[2].Text), name: printable(strings.ToUpper(args[0].Text))}
-	e.Took = took(time.Duration(e.us) * time.Microsecond)
+	e.Took = formatLatency(time.Duration(e.us) * time.Microsecond)
 	e.Client = printable(cmp.Or(r.List[5].Text, hostOf(r.List[4].Text)))
 	for _, a := range args[:min(len(args), argsShown)] {
-		e.Args = append(e.Args, piece(a.Text, argMax))
+		e.Args = append(e.Args, excerpt(a.Text, argMax))
 	}
 	e.Args[0].Text = Text(strings.ToUpper(string(e.Args[0].Text)))
 	e.More = len(args) - len(e.Args)
-	return e, !strings.EqualFold(args[0].Text, amongMembers)
+	return e, !strings.EqualFold(args[0].Text, memberCommand)
 }
 
-// rank sorts the entries, newest first, and writes the title: which client's recent ones took the most time.
+// rank sorts the entries, newest first, and writes the title, which names the client whose recent entries took the most time.
 func (s *Slow) rank(logs []SlowCommand, since int64) {
 	slices.SortFunc(logs, func(a, b SlowCommand) int {
 		return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.Node, b.Node), cmp.Compare(b.id, a.id))
@@ -208,7 +208,7 @@ func (s *Slow) rank(logs []SlowCommand, since int64) {
 	for _, e := range logs[:min(recent, dotsMax)] {
 		s.Dots = append(s.Dots, SlowDot{e.At, e.us, e.Client})
 	}
-	s.Clients = byTime(logs[:recent], func(e SlowCommand) string { return e.Client })
+	s.Clients = sumByName(logs[:recent], func(e SlowCommand) string { return e.Client })
 	if recent == 0 {
 		s.Title = "No command was slow in the last 15 minutes"
 		if s.Threshold == "" {
@@ -217,23 +217,23 @@ func (s *Slow) rank(logs []SlowCommand, since int64) {
 		return
 	}
 	first := s.Clients[0]
-	its := slices.DeleteFunc(slices.Clone(logs[:recent]), func(e SlowCommand) bool { return e.Client != first.Name })
-	longest := slices.MaxFunc(its, func(a, b SlowCommand) int { return cmp.Compare(a.us, b.us) })
-	s.Title = fmt.Sprintf("%s of %s in slow commands came from %s", first.Took, took(time.Duration(total)*time.Microsecond), first.Name)
-	var said []string
-	for _, command := range byTime(its, func(e SlowCommand) string { return e.name }) {
-		said = append(said, fmt.Sprintf("`%s` %s in %d %s", command.Name, command.Took, command.Count, oneOrMore(command.Count, "call", "calls")))
+	clientEntries := slices.DeleteFunc(slices.Clone(logs[:recent]), func(e SlowCommand) bool { return e.Client != first.Name })
+	longest := slices.MaxFunc(clientEntries, func(a, b SlowCommand) int { return cmp.Compare(a.us, b.us) })
+	s.Title = fmt.Sprintf("%s of %s in slow commands came from %s", first.Took, formatLatency(time.Duration(total)*time.Microsecond), first.Name)
+	var parts []string
+	for _, command := range sumByName(clientEntries, func(e SlowCommand) string { return e.name }) {
+		parts = append(parts, fmt.Sprintf("`%s` %s in %d %s", command.Name, command.Took, command.Count, pluralize(command.Count, "call", "calls")))
 	}
-	s.Text = strings.Join(said[:min(len(said), 5)], ", ") + ". The longest took " + longest.Took + ", at " + time.Unix(longest.At, 0).UTC().Format(time.TimeOnly) + "."
+	s.Text = strings.Join(parts[:min(len(parts), 5)], ", ") + ". The longest took " + longest.Took + ", at " + time.Unix(longest.At, 0).UTC().Format(time.TimeOnly) + "."
 }
 
-// byTime adds up the entries that have the same name, and returns the sums with the longest first.
-func byTime(entries []SlowCommand, name func(SlowCommand) string) []SlowClient {
+// sumByName adds up the entries that have the same name, and returns the sums with the longest first.
+func sumByName(entries []SlowCommand, name func(SlowCommand) string) []SlowClient {
 	sums := map[string]SlowClient{}
 	for _, e := range entries {
 		sum := sums[name(e)]
 		us := sum.us + e.us
-		sums[name(e)] = SlowClient{Name: name(e), Count: sum.Count + 1, Took: took(time.Duration(us) * time.Microsecond), us: us}
+		sums[name(e)] = SlowClient{Name: name(e), Count: sum.Count + 1, Took: formatLatency(time.Duration(us) * time.Microsecond), us: us}
 	}
 	return slices.SortedFunc(maps.Values(sums), func(a, b SlowClient) int { return cmp.Or(cmp.Compare(b.us, a.us), strings.Compare(a.Name, b.Name)) })
 }
@@ -251,7 +251,7 @@ func addUsage(all map[string]*Usage, info string) {
 				continue
 			}
 		}
-		if container, _, _ := strings.Cut(command, "|"); container == amongMembers {
+		if container, _, _ := strings.Cut(command, "|"); container == memberCommand {
 			continue
 		}
 		u := all[command]
@@ -270,19 +270,19 @@ func addUsage(all map[string]*Usage, info string) {
 			u.failed += client.Number(fields["failed_calls"]) + client.Number(fields["rejected_calls"])
 			continue
 		}
-		u.median = max(u.median, decimal(fields["p50"]))
-		u.p99 = max(u.p99, decimal(fields["p99"]))
+		u.median = max(u.median, parseFloat(fields["p50"]))
+		u.p99 = max(u.p99, parseFloat(fields["p99"]))
 	}
 }
 
-// decimal returns 0 for text that is no number.
-func decimal(text string) float64 {
+// parseFloat returns 0 for text that is no number.
+func parseFloat(text string) float64 {
 	f, _ := strconv.ParseFloat(text, 64)
 	return f
 }
 
-// share fills in the table of time, with the commands that took the most first.
-func (s *Slow) share(usage map[string]*Usage) {
+// fillUsage fills in the table of time, with the commands that took the most first.
+func (s *Slow) fillUsage(usage map[string]*Usage) {
 	var total int64
 	for _, name := range slices.Sorted(maps.Keys(usage)) {
 		total += usage[name].us
@@ -293,7 +293,7 @@ func (s *Slow) share(usage map[string]*Usage) {
 	for i := range s.Usage {
 		u := &s.Usage[i]
 		u.Share = float64(u.us) / float64(max(total, 1))
-		u.Calls, u.Failed = grouped(strconv.FormatInt(u.calls, 10)), grouped(strconv.FormatInt(u.failed, 10))
+		u.Calls, u.Failed = groupDigits(strconv.FormatInt(u.calls, 10)), groupDigits(strconv.FormatInt(u.failed, 10))
 		u.Median, u.P99 = milliseconds(u.median), milliseconds(u.p99)
 	}
 }

@@ -9,7 +9,7 @@ import (
 // Text is bytes that clients wrote. In JSON it is a string if it is UTF-8, else an object with its base64.
 type Text string
 
-type notText struct {
+type binaryText struct {
 	Base64 string `json:"b64"`
 }
 
@@ -18,7 +18,7 @@ func (t Text) MarshalJSON() ([]byte, error) {
 	if utf8.ValidString(string(t)) {
 		return json.Marshal(string(t))
 	}
-	return json.Marshal(notText{base64.StdEncoding.EncodeToString([]byte(t))})
+	return json.Marshal(binaryText{base64.StdEncoding.EncodeToString([]byte(t))})
 }
 
 // UnmarshalJSON takes both forms.
@@ -26,7 +26,7 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
 		return json.Unmarshal(b, (*string)(t))
 	}
-	var n notText
+	var n binaryText
 	if err := json.Unmarshal(b, &n); err != nil {
 		return err
 	}
@@ -35,21 +35,21 @@ func (t *Text) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// Piece is the beginning of a text that may be long.
-type Piece struct {
+// Excerpt is the beginning of a text that may be long.
+type Excerpt struct {
 	Text Text  `json:"t"`
 	Size int64 `json:"size,omitempty"` // of the whole, if that is longer
 }
 
-// piece cuts a text to limit bytes. It never cuts within a character of UTF-8.
-func piece(s string, limit int) *Piece {
+// excerpt truncates a text to limit bytes. It never splits a UTF-8 character.
+func excerpt(s string, limit int) *Excerpt {
 	if len(s) <= limit {
-		return &Piece{Text: Text(s)}
+		return &Excerpt{Text: Text(s)}
 	}
-	return &Piece{Text: Text(s[:runeEnd(s, limit)]), Size: int64(len(s))}
+	return &Excerpt{Text: Text(s[:runeEnd(s, limit)]), Size: int64(len(s))}
 }
 
-// runeEnd is the last place up to limit at which no character is cut.
+// runeEnd returns the last offset up to limit that does not split a character.
 func runeEnd(s string, limit int) int {
 	for at := limit; at > limit-utf8.UTFMax && at > 0; at-- {
 		if utf8.RuneStart(s[at]) {

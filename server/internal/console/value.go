@@ -13,44 +13,44 @@ import (
 
 // Limits of values.
 const (
-	pastMax      = 1_000_000 // elements of the largest collection whose past is shown, since the store may have to rebuild it for that
-	elementsMax  = 100       // at a time
-	elementMax   = 400       // bytes that are shown of an element
-	textMax      = 4096      // bytes that are shown of a string at a time
-	documentMax  = 100_000   // bytes of a string that may be JSON, which is shown as a whole
-	elementBytes = 2 << 20   // that a page of elements may take, if all are as large as the average
-	downloadStep = 8 << 20
+	oldVersionElementsMax = 1_000_000 // size of the largest collection whose old versions are shown, since the store may have to rebuild them
+	elementsMax           = 100       // at a time
+	elementShownBytesMax  = 400       // bytes that are shown of an element
+	textMax               = 4096      // bytes that are shown of a string at a time
+	documentMax           = 100_000   // bytes of a string that may be JSON, which is shown as a whole
+	pageBytesMax          = 2 << 20   // that a page of elements may take, if all are as large as the average
+	downloadChunkSize     = 8 << 20
 )
 
-type valueQuestion struct {
+type valueRequest struct {
 	DB   int    `json:"db"`
 	Key  Text   `json:"key"`
 	At   string `json:"at"`   // the revision of a write: its value, and the one before it; "" is now
-	From string `json:"from"` // a place in the value: an offset, or where a scan goes on
+	From string `json:"from"` // a position in the value: an offset, or a scan cursor
 }
 
-// Value is the value of a key behind a write, and the one before it.
+// Value is the value of a key after a write, and before it.
 type Value struct {
-	Oldest string `json:"oldest,omitempty"` // set if the write is compacted: After is as of this revision, the oldest that can be read
-	Stale  bool   `json:"stale,omitempty"`  // there is no quorum
-	After  *View  `json:"after"`
-	Before *View  `json:"before,omitempty"`
-	Gone   bool   `json:"gone,omitempty"`  // the previous value is compacted
-	Large  bool   `json:"large,omitempty"` // too large to be shown as it was
+	Oldest          string `json:"oldest,omitempty"` // set if the write is compacted: After is as of this revision, the oldest that can be read
+	Stale           bool   `json:"stale,omitempty"`  // there is no quorum
+	After           *View  `json:"after"`
+	Before          *View  `json:"before,omitempty"`
+	BeforeCompacted bool   `json:"gone,omitempty"`  // the previous value is compacted
+	Large           bool   `json:"large,omitempty"` // too large to show an old version
 }
 
 // View is a part of a value.
 type View struct {
-	Type  string     `json:"type"`
-	Size  int64      `json:"size"`            // of all of it, in bytes or elements
-	Text  *Piece     `json:"text,omitempty"`  // of a string
-	Items [][]*Piece `json:"items,omitempty"` // of a collection: names and values
-	From  int64      `json:"from"`            // place of the first byte or item
-	Next  string     `json:"next,omitempty"`  // there is more
+	Type  string       `json:"type"`
+	Size  int64        `json:"size"`            // of all of it, in bytes or elements
+	Text  *Excerpt     `json:"text,omitempty"`  // of a string
+	Items [][]*Excerpt `json:"items,omitempty"` // of a collection: names and values
+	From  int64        `json:"from"`            // offset of the first byte or item
+	Next  string       `json:"next,omitempty"`  // there is more
 }
 
-func (c visit) value(ctx context.Context, q valueQuestion) (any, error) {
-	at, err := revision(q.At)
+func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
+	at, err := parseRevision(q.At)
 	if err != nil {
 		return nil, err
 	}
@@ -75,14 +75,14 @@ func (c visit) value(ctx context.Context, q valueQuestion) (any, error) {
 		return v, err
 	}
 	if v.Before, err = a.view(at-1, key, q.From); client.Refused(err) {
-		v.Gone, err = true, nil
+		v.BeforeCompacted, err = true, nil
 	}
 	return v, err
 }
 
 // view reads a part of a value as of a revision; 0 is now.
-func (a *asker) view(at uint64, key, from string) (v *View, err error) {
-	t, err := a.at(at, "TYPE", key)
+func (a *querier) view(at uint64, key, from string) (v *View, err error) {
+	t, err := a.doAt(at, "TYPE", key)
 	if err != nil {
 		return nil, err
 	}
@@ -96,20 +96,20 @@ func (a *asker) view(at uint64, key, from string) (v *View, err error) {
 	v.From, _ = strconv.ParseInt(from, 10, 64)
 	switch v.Type {
 	case "string":
-		return v, a.text(at, key, v)
+		return v, a.readString(at, key, v)
 	case "hash", "set":
-		return v, a.scanned(at, key, v, from)
+		return v, a.readByScan(at, key, v, from)
 	case "list", "zset":
-		return v, a.ranged(at, key, v)
+		return v, a.readByRange(at, key, v)
 	case "stream":
-		return v, a.entries(at, key, v, from)
+		return v, a.readStream(at, key, v, from)
 	}
 	return v, nil
 }
 
-func (a *asker) text(at uint64, key string, v *View) error {
+func (a *querier) readString(at uint64, key string, v *View) error {
 	read := func(n int64) (string, error) {
-		r, err := a.at(at, "GETRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+n-1, 10))
+		r, err := a.doAt(at, "GETRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+n-1, 10))
 		return r.Text, err
 	}
 	text, err := read(textMax)
@@ -124,20 +124,20 @@ func (a *asker) text(at uint64, key string, v *View) error {
 		text = text[:runeEnd(text, len(text)-1)]
 		v.Next = strconv.FormatInt(v.From+int64(len(text)), 10)
 	}
-	v.Text = &Piece{Text: Text(text)}
+	v.Text = &Excerpt{Text: Text(text)}
 	return nil
 }
 
-// count returns how many elements to ask for at a time: fewer if they are large.
-func (a *asker) count(key string, size int64) int64 {
+// pageSize returns how many elements to ask for at a time: fewer if they are large.
+func (a *querier) pageSize(key string, size int64) int64 {
 	bytes, err := a.number(0, "MEMORY", "USAGE", key)
 	if err != nil {
 		return elementsMax // the key does not exist any more; a broken connection fails the next command
 	}
-	return max(1, min(elementsMax, elementBytes/(bytes/max(size, 1)+1)))
+	return max(1, min(elementsMax, pageBytesMax/(bytes/max(size, 1)+1)))
 }
 
-func (a *asker) scanned(at uint64, key string, v *View, cursor string) error {
+func (a *querier) readByScan(at uint64, key string, v *View, cursor string) error {
 	if cursor == "" {
 		cursor = "0"
 	}
@@ -145,19 +145,19 @@ func (a *asker) scanned(at uint64, key string, v *View, cursor string) error {
 	if v.Type == "set" {
 		command, width = "SSCAN", 1
 	}
-	r, err := a.at(at, command, key, cursor, "COUNT", strconv.FormatInt(a.count(key, v.Size), 10))
+	r, err := a.doAt(at, command, key, cursor, "COUNT", strconv.FormatInt(a.pageSize(key, v.Size), 10))
 	if err != nil || len(r.List) < 2 {
 		return err
 	}
-	v.items(r.List[1].List, width)
+	v.addItems(r.List[1].List, width)
 	if v.From = 0; r.List[0].Text != "0" {
 		v.Next = r.List[0].Text
 	}
 	return nil
 }
 
-func (a *asker) ranged(at uint64, key string, v *View) error {
-	count := a.count(key, v.Size)
+func (a *querier) readByRange(at uint64, key string, v *View) error {
+	count := a.pageSize(key, v.Size)
 	v.From = max(0, min(v.From, v.Size-1))
 	args := []string{"LRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+count-1, 10)}
 	width := 1
@@ -165,23 +165,23 @@ func (a *asker) ranged(at uint64, key string, v *View) error {
 		args[0], width = "ZRANGE", 2
 		args = append(args, "WITHSCORES")
 	}
-	r, err := a.at(at, args...)
+	r, err := a.doAt(at, args...)
 	if err != nil {
 		return err
 	}
-	v.items(r.List, width)
+	v.addItems(r.List, width)
 	if next := v.From + count; next < v.Size {
 		v.Next = strconv.FormatInt(next, 10)
 	}
 	return nil
 }
 
-func (a *asker) entries(at uint64, key string, v *View, from string) error {
+func (a *querier) readStream(at uint64, key string, v *View, from string) error {
 	start := "-"
 	if from != "" {
 		start = "(" + from
 	}
-	r, err := a.at(at, "XRANGE", key, start, "+", "COUNT", strconv.Itoa(elementsMax))
+	r, err := a.doAt(at, "XRANGE", key, start, "+", "COUNT", strconv.Itoa(elementsMax))
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (a *asker) entries(at uint64, key string, v *View, from string) error {
 			for i := range fields {
 				fields[i] = e.List[1].List[i].Text
 			}
-			v.Items = append(v.Items, []*Piece{piece(e.List[0].Text, elementMax), piece(strings.Join(fields, " "), elementMax)})
+			v.Items = append(v.Items, []*Excerpt{excerpt(e.List[0].Text, elementShownBytesMax), excerpt(strings.Join(fields, " "), elementShownBytesMax)})
 		}
 	}
 	if len(r.List) == elementsMax {
@@ -201,19 +201,19 @@ func (a *asker) entries(at uint64, key string, v *View, from string) error {
 	return nil
 }
 
-func (v *View) items(list []client.Reply, width int) {
+func (v *View) addItems(list []client.Reply, width int) {
 	for ; len(list) >= width; list = list[width:] {
-		row := make([]*Piece, width)
+		row := make([]*Excerpt, width)
 		for i := range row {
-			row[i] = piece(list[i].Text, elementMax)
+			row[i] = excerpt(list[i].Text, elementShownBytesMax)
 		}
 		v.Items = append(v.Items, row)
 	}
 }
 
-// download sends a string as a file. The browser asks by a form, whose field q is the question in JSON.
-func (c visit) download(ctx context.Context, w http.ResponseWriter, asked []byte) {
-	form, err := url.ParseQuery(string(asked))
+// download sends a string as a file. The browser submits a form, whose field q is the request in JSON.
+func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body []byte) {
+	form, err := url.ParseQuery(string(body))
 	if err != nil {
 		http.Error(w, "no question", http.StatusBadRequest)
 		return
@@ -224,39 +224,39 @@ func (c visit) download(ctx context.Context, w http.ResponseWriter, asked []byte
 		a, err = c.open(ctx, q.DB)
 	}
 	if err != nil {
-		http.Error(w, plain(err), http.StatusBadRequest)
+		http.Error(w, errorText(err), http.StatusBadRequest)
 		return
 	}
 	defer a.close()
 	size, err := a.number(at, "STRLEN", string(q.Key))
-	if err == nil { // the user may be allowed to ask for the length alone
-		_, err = a.at(at, "GETRANGE", string(q.Key), "0", "0")
+	if err == nil { // the user may be allowed STRLEN but not GETRANGE
+		_, err = a.doAt(at, "GETRANGE", string(q.Key), "0", "0")
 	}
 	if err != nil {
-		http.Error(w, plain(err), http.StatusConflict)
+		http.Error(w, errorText(err), http.StatusConflict)
 		return
 	}
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Disposition", `attachment; filename="value.bin"`)
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
-	for from := int64(0); from < size; from += downloadStep {
-		part, err := a.at(at, "GETRANGE", string(q.Key), strconv.FormatInt(from, 10), strconv.FormatInt(min(from+downloadStep, size)-1, 10))
+	for from := int64(0); from < size; from += downloadChunkSize {
+		part, err := a.doAt(at, "GETRANGE", string(q.Key), strconv.FormatInt(from, 10), strconv.FormatInt(min(from+downloadChunkSize, size)-1, 10))
 		if err == nil {
 			_, err = w.Write([]byte(part.Text))
 		}
 		if err != nil {
 			c.log.Debug("a download from the console ended early", "err", err)
-			panic(http.ErrAbortHandler) // so that the browser notices that the file is not whole
+			panic(http.ErrAbortHandler) // so that the browser notices that the file is incomplete
 		}
 	}
 }
 
-// readDownload reads the same question as value, from JSON.
-func readDownload(text string) (q valueQuestion, at uint64, err error) {
+// readDownload parses a valueRequest from JSON.
+func readDownload(text string) (q valueRequest, at uint64, err error) {
 	if err := json.Unmarshal([]byte(text), &q); err != nil {
-		return q, 0, fault{http.StatusBadRequest, "no question"}
+		return q, 0, httpError{http.StatusBadRequest, "no question"}
 	}
-	at, err = revision(q.At)
+	at, err = parseRevision(q.At)
 	return q, at, err
 }

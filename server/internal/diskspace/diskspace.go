@@ -1,7 +1,6 @@
-// Package diskspace watches the disk under the data directory.
+// Package diskspace monitors the disk of the data directory.
 //
-// Growing writes are refused while less is free than free-space-reserve. So there is room left for deletes, for compaction, and for the flushes that a restart needs. The ballast
-// is a file that only reserves space. A node cannot start on a disk that is full to the last byte, and then nothing could be deleted there. So such a start removes the ballast.
+// Writes that need more space are refused while less than free-space-reserve is free. That leaves space for deletes, for compaction, and for the flushes that a restart needs. The ballast is a placeholder file. A node cannot start on a completely full disk, and then nothing could be deleted there, so such a startup removes the ballast.
 package diskspace
 
 import (
@@ -24,77 +23,74 @@ import (
 
 // Constants for counting disk space.
 const (
-	// writeCost is how many bytes of disk a proposed byte may take before the disk is looked at again: once in the log, once when that is flushed, once in the store, and while either
-	// is compacted.
-	writeCost = 4
-	// spendStep is the least number of proposed bytes between two looks at the disk.
-	spendStep = 64 << 10
-	// The disk is low when less than LowFactor times free-space-reserve is free. It stays low until a quarter of the reserve more is free, so that the alarm does
-	// not come and go with each file.
-	LowFactor = 2
-	lowSlack  = 4
-	// StartNeeds is what a start writes before anything can be deleted: memtables that are replayed and flushed.
-	StartNeeds = 32 << 20
+	// writeAmplification is how many bytes of disk a proposed byte may take before the next check: once in the log, once when that is flushed, once in the store, and once while either is compacted.
+	writeAmplification = 4
+	// checkBytesMin is the smallest number of proposed bytes between two checks.
+	checkBytesMin = 64 << 10
+	// The disk is low when less than LowFactor times free-space-reserve is free. It stays low until another quarter of the reserve is free, so that the alarm does not flap.
+	LowFactor            = 2
+	lowHysteresisDivisor = 4
+	// StartupBytes is what startup writes before anything can be deleted: memtables that are replayed and flushed.
+	StartupBytes = 32 << 20
 
-	ballastPiece = 8 << 20 // written at a time, where the file system reserves nothing
+	ballastChunkSize = 8 << 20 // written at a time, if the file system cannot preallocate
 )
 
-// Disk is what a node knows of the disk under its data directory.
+// Disk is what a node knows about the disk of its data directory.
 //
-// A look once a second would be too late for a client that writes a gigabyte in that time. So Spend counts the bytes that are proposed, and looks again before they could have used up
-// what was free. A look is one system call.
+// A check once a second would be too late for a client that writes a gigabyte in that time. So Spend counts the proposed bytes, and checks again before they could have used up the free space. A check is one system call.
 type Disk struct {
 	Conf *conf.Set
 	Log  *slog.Logger
-	// Full is called when the disk becomes full, that is, has less room than the reserve, and when it has room again.
-	Full func(full bool)
+	// OnFull is called when the free space falls below the reserve, and when it rises above it again.
+	OnFull func(full bool)
 
-	left atomic.Int64 // bytes that may be proposed before the next look
-	free atomic.Int64 // bytes that were free at the last look
+	bytesUntilCheck atomic.Int64 // bytes that may be proposed before the next check
+	free            atomic.Int64 // bytes that were free at the last check
 
-	mu   sync.Mutex // one look at a time
+	mu   sync.Mutex // serializes checks
 	full bool
 	low  atomic.Bool
 
-	// These belong to the goroutine that calls KeepBallast.
-	piecemeal bool // the ballast is written, as the file system reserves nothing
-	weighed   bool // the ballast that was there at the start has been looked at
+	// These belong to the goroutine that calls MaintainBallast.
+	mustWriteBallast bool // the file system cannot preallocate
+	ballastChecked   bool // the ballast that existed at startup has been examined
 }
 
 // Spend accounts for bytes that are about to be proposed. Any goroutine may call it.
 func (d *Disk) Spend(bytes int) {
-	if d.left.Add(-int64(bytes)) < 0 {
+	if d.bytesUntilCheck.Add(-int64(bytes)) < 0 {
 		d.Check()
 	}
 }
 
-// Check looks at the disk now. Any goroutine may call it.
+// Check measures the free space now. Any goroutine may call it.
 func (d *Disk) Check() {
 	reserve := d.Conf.Bytes("free-space-reserve")
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	free, err := Free(d.Conf.String("dir"))
 	if err != nil {
-		d.left.Store(spendStep)
+		d.bytesUntilCheck.Store(checkBytesMin)
 		return
 	}
 	d.free.Store(free)
-	d.left.Store(max(spendStep, (free-reserve)/writeCost))
+	d.bytesUntilCheck.Store(max(checkBytesMin, (free-reserve)/writeAmplification))
 	warn := LowFactor * reserve
 	if d.low.Load() {
-		warn += reserve / lowSlack
+		warn += reserve / lowHysteresisDivisor
 	}
 	d.low.Store(free < warn)
 	if full := free < reserve; full != d.full {
 		d.full = full
-		d.Full(full)
+		d.OnFull(full)
 	}
 }
 
-// Low tells whether the disk will soon be full.
+// Low reports whether the disk will soon be full.
 func (d *Disk) Low() bool { return d.low.Load() }
 
-// LastFree returns what Free said at the last look. It does not wait for the disk.
+// LastFree returns the free bytes at the last check. It does not wait for the disk.
 func (d *Disk) LastFree() int64 { return d.free.Load() }
 
 // Free returns how many bytes an unprivileged process may still write to the file system of dir.
@@ -106,17 +102,17 @@ func Free(dir string) (int64, error) {
 	return freeBytes(&st), nil
 }
 
-// GiveUpBallast removes the ballast if a start would not have the room it needs.
-func GiveUpBallast(dir string, log *slog.Logger) error {
+// ReleaseBallast removes the ballast if startup would not have enough space.
+func ReleaseBallast(dir string, log *slog.Logger) error {
 	free, err := Free(dir)
-	if err != nil || free >= StartNeeds {
-		return nil // after an error the start goes on: if the disk is at fault, writing fails soon enough
+	if err != nil || free >= StartupBytes {
+		return nil // after an error, startup continues: if the disk is broken, a write fails soon enough
 	}
 	err = os.Remove(filepath.Join(dir, datadir.Ballast))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if free == 0 {
-			return fmt.Errorf("the disk of the data directory %s is full; free %d MB and start again, nothing acknowledged is lost", dir, StartNeeds>>20)
+			return fmt.Errorf("the disk of the data directory %s is full; free %d MB and start again, nothing acknowledged is lost", dir, StartupBytes>>20)
 		}
 		log.Warn("the disk is nearly full and there is no ballast to give up", "free", free)
 	case err != nil:
@@ -127,9 +123,8 @@ func GiveUpBallast(dir string, log *slog.Logger) error {
 	return nil
 }
 
-// KeepBallast makes the ballast again when there is room for it beside the reserve, and removes it when it is not wanted any more. Where the file system reserves nothing, each call
-// writes a piece, so that the log does not wait for long.
-func (d *Disk) KeepBallast() {
+// MaintainBallast recreates the ballast when there is space for it in addition to the reserve, and removes it when it is no longer wanted. If the file system cannot preallocate, each call writes one chunk, so that the Raft log is not delayed for long.
+func (d *Disk) MaintainBallast() {
 	size, reserve := d.Conf.Bytes("ballast-size"), d.Conf.Bytes("free-space-reserve")
 	dir := d.Conf.String("dir")
 	path := filepath.Join(dir, datadir.Ballast)
@@ -137,29 +132,29 @@ func (d *Disk) KeepBallast() {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	if err == nil && !d.weighed && !takesSpace(info) {
-		d.piecemeal = true // it was made where nothing is reserved
+	if err == nil && !d.ballastChecked && !takesSpace(info) {
+		d.mustWriteBallast = true // the file is sparse
 		os.Remove(path)
 		err = fs.ErrNotExist
 	}
-	d.weighed = true
-	there := int64(0)
+	d.ballastChecked = true
+	existing := int64(0)
 	if err == nil {
-		there = info.Size()
+		existing = info.Size()
 	}
 	switch {
-	case err == nil && there == size:
+	case err == nil && existing == size:
 		return
-	case err == nil && (there > size || !d.piecemeal):
-		os.Remove(path) // of another size, or half made
-		there = 0
+	case err == nil && (existing > size || !d.mustWriteBallast):
+		os.Remove(path) // of another size, or incomplete
+		existing = 0
 	}
-	if free, err := Free(dir); size == 0 || err != nil || free < reserve+2*size-there {
+	if free, err := Free(dir); size == 0 || err != nil || free < reserve+2*size-existing {
 		return
 	}
-	if !d.piecemeal {
+	if !d.mustWriteBallast {
 		err = reserveBallast(path, size)
-		if info, bad := os.Stat(path); err == nil && bad == nil && takesSpace(info) {
+		if info, statErr := os.Stat(path); err == nil && statErr == nil && takesSpace(info) {
 			return
 		}
 		os.Remove(path)
@@ -167,15 +162,15 @@ func (d *Disk) KeepBallast() {
 			d.Log.Warn("the ballast was not made", "err", err)
 			return
 		}
-		d.piecemeal = true
+		d.mustWriteBallast = true
 	}
-	if err := growBallast(path, min(size-there, ballastPiece)); err != nil {
+	if err := growBallast(path, min(size-existing, ballastChunkSize)); err != nil {
 		os.Remove(path)
 		d.Log.Warn("the ballast was not made", "err", err)
 	}
 }
 
-// growBallast appends bytes that no file system can compress, or share with others.
+// growBallast appends bytes that no file system can compress or deduplicate.
 func growBallast(path string, bytes int64) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

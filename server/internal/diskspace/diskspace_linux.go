@@ -18,7 +18,7 @@ func freeBytes(st *unix.Statfs_t) int64 {
 	return int64(st.Bavail) * unit
 }
 
-// reserveBallast takes size bytes of disk without writing them, where the file system can.
+// reserveBallast allocates size bytes without writing them, if the file system supports that.
 func reserveBallast(path string, size int64) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -27,7 +27,7 @@ func reserveBallast(path string, size int64) error {
 	return errors.Join(unix.Fallocate(int(f.Fd()), 0, 0, size), f.Close())
 }
 
-// takesSpace tells whether the disk has room for a file, and not only its size: ZFS accepts fallocate and reserves nothing.
+// takesSpace reports whether a file's blocks are really allocated: ZFS accepts fallocate and reserves nothing.
 func takesSpace(info os.FileInfo) bool {
 	const unit = 512 // of Blocks, whatever the file system's is
 	st, ok := info.Sys().(*syscall.Stat_t)

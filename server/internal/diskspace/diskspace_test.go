@@ -13,9 +13,9 @@ import (
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
-// TestBallastWithoutReserve: a ballast that only looks like one, as ZFS makes it, is replaced by one that is written, piece by piece.
+// TestBallastWithoutReserve: a sparse ballast, as ZFS creates it, is replaced by one that is written in chunks.
 func TestBallastWithoutReserve(t *testing.T) {
-	const size = ballastPiece + ballastPiece/2
+	const size = ballastChunkSize + ballastChunkSize/2
 	set, _, err := conf.Load([]string{"--dir", t.TempDir(), "--ballast-size", strconv.Itoa(size), "--free-space-reserve", "0"}, strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
@@ -32,8 +32,8 @@ func TestBallastWithoutReserve(t *testing.T) {
 	if err != nil || takesSpace(info) {
 		t.Fatalf("a hole takes space: %v, %v", info, err)
 	}
-	for _, want := range []int64{ballastPiece, size, size} {
-		d.KeepBallast()
+	for _, want := range []int64{ballastChunkSize, size, size} {
+		d.MaintainBallast()
 		if info, err := os.Stat(path); err != nil || info.Size() != want || !takesSpace(info) {
 			t.Fatalf("the ballast is %v, %v, want %d bytes that take space", info, err, want)
 		}
@@ -52,7 +52,7 @@ func TestFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	var said []bool
-	d := &Disk{Conf: set, Full: func(full bool) { said = append(said, full) }}
+	d := &Disk{Conf: set, OnFull: func(full bool) { said = append(said, full) }}
 	for _, step := range []struct {
 		reserve int64
 		low     bool

@@ -1,5 +1,4 @@
-// Package logfile writes a log to a file that others may rename, remove or replace. Before it writes a line, it opens the path anew if another file
-// is there, or none. So logrotate needs neither a signal nor copytruncate.
+// Package logfile writes a log to a file that other programs may rename, remove or replace. Before each write it reopens the path if that no longer refers to the open file, so logrotate needs neither a signal nor copytruncate.
 package logfile
 
 import (
@@ -16,7 +15,7 @@ type File struct {
 	file *os.File
 }
 
-// Open appends to the file, or makes it with these permissions, whatever the umask is.
+// Open opens the file for appending. A new file gets exactly these permissions, regardless of the umask.
 func Open(path string, perm os.FileMode) (*File, error) {
 	l := &File{path: path, perm: perm}
 	var err error
@@ -34,24 +33,24 @@ func (l *File) open() (*os.File, error) {
 	return os.OpenFile(l.path, flags|os.O_CREATE, l.perm)
 }
 
-// Write appends b, which is whole lines.
+// Write appends b, which must consist of complete lines.
 func (l *File) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.named() {
+	if !l.isCurrent() {
 		l.reopen()
 	}
 	return l.file.Write(b)
 }
 
-// Reopen opens the path anew. Signals ask for it.
+// Reopen opens the path again. It is called on a signal.
 func (l *File) Reopen() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reopen()
 }
 
-// reopen keeps the old file where there can be no new one: a line at the wrong place is better than none.
+// reopen keeps the old file if the new one cannot be opened: a line in the wrong file is better than a lost line.
 func (l *File) reopen() {
 	if next, err := l.open(); err == nil {
 		l.file.Close()
@@ -59,12 +58,12 @@ func (l *File) reopen() {
 	}
 }
 
-// named tells whether the name is still that of the open file.
-func (l *File) named() bool {
-	there, err := os.Stat(l.path)
+// isCurrent reports whether the path still refers to the open file.
+func (l *File) isCurrent() bool {
+	atPath, err := os.Stat(l.path)
 	if err != nil {
 		return false
 	}
-	own, err := l.file.Stat()
-	return err == nil && os.SameFile(own, there)
+	opened, err := l.file.Stat()
+	return err == nil && os.SameFile(opened, atPath)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestRotation goes through what rotation does to a log, with a line behind each step, and tells which file has which lines in the end.
+// TestRotation performs the steps of log rotation, writes a line after each, and checks which file has which lines.
 func TestRotation(t *testing.T) {
 	dir := t.TempDir()
 	name := func(file string) string { return filepath.Join(dir, file) }
@@ -23,7 +23,7 @@ func TestRotation(t *testing.T) {
 		func() error { return os.Truncate(name("log"), 0) },                                // copytruncate
 		func() error { return os.Remove(name("log")) },
 		func() error { log.Reopen(); return nil },
-		func() error { return os.Rename(dir, dir+".gone") }, // there can be no new file
+		func() error { return os.Rename(dir, dir+".gone") }, // no new file can be created
 	}
 	for i, step := range steps {
 		if err := step(); err != nil {

@@ -6,43 +6,42 @@ import (
 	"time"
 )
 
-// queueMax is how many bytes of lines wait while others are being written.
+// queueMax is the number of bytes that may be pending while other lines are being written.
 const queueMax = 256 << 10
 
-// Queue writes lines on a goroutine of its own. So a program that stops reading the log, or a disk that hangs, never delays the code that logs. Lines
-// for which the queue has no room are dropped and counted. Any goroutine may use it.
+// Queue writes lines on its own goroutine, so that a reader that stops or a disk that hangs never delays the code that logs. When the queue is full, lines are dropped and counted. Any goroutine may use it.
 //
-//	line 1, line 2 (being written; the pipe is full)   line 3 ... line 900 (wait)   901 to 950 (dropped)
-//	when the pipe is read again: line 1 ... line 900, "50 lines were dropped", line 951
+//	lines 1, 2: being written (the pipe is full)   3 to 900: pending   901 to 950: dropped
+//	when the pipe is read again: lines 1 to 900, "50 lines were dropped", line 951
 type Queue struct {
-	to      io.Writer
-	dropped func(lines int) []byte
+	out           io.Writer
+	droppedNotice func(lines int) []byte
 
-	mu      sync.Mutex
-	waiting []byte
-	lost    int  // lines dropped since waiting was taken last
-	at      bool // the goroutine is at work
-	ended   bool // the last line was taken: see End
-	idle    []chan struct{}
-	wake    chan struct{}
+	mu           sync.Mutex
+	pending      []byte
+	droppedLines int  // since pending was last taken
+	writing      bool // the goroutine has lines to write
+	closed       bool // no further lines are accepted: see CloseWith
+	drainWaiters []chan struct{}
+	wake         chan struct{}
 }
 
-// NewQueue starts a queue, which lasts as long as the process. dropped makes the line that says how many were dropped.
+// NewQueue starts a queue that runs until the process exits. dropped formats the line that reports how many lines were dropped.
 func NewQueue(to io.Writer, dropped func(lines int) []byte) *Queue {
-	q := &Queue{to: to, dropped: dropped, wake: make(chan struct{}, 1)}
+	q := &Queue{out: to, droppedNotice: dropped, wake: make(chan struct{}, 1)}
 	go q.run()
 	return q
 }
 
-// Write takes b, which is one line, and never waits for the log.
+// Write queues b, which is one line. It never waits for the output.
 func (q *Queue) Write(b []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ended {
+	if q.closed {
 		return len(b), nil
 	}
-	if q.lost > 0 || len(q.waiting) > 0 && len(q.waiting)+len(b) > queueMax {
-		q.lost++ // and all that follow, so that the count stands at the right place
+	if q.droppedLines > 0 || len(q.pending) > 0 && len(q.pending)+len(b) > queueMax {
+		q.droppedLines++ // later lines are dropped too, so that the notice appears at the right position
 		return len(b), nil
 	}
 	q.add(b)
@@ -50,34 +49,33 @@ func (q *Queue) Write(b []byte) (int, error) {
 }
 
 func (q *Queue) add(b []byte) {
-	q.waiting = append(q.waiting, b...)
-	if !q.at {
-		q.at = true
+	q.pending = append(q.pending, b...)
+	if !q.writing {
+		q.writing = true
 		q.wake <- struct{}{}
 	}
 }
 
-// End is for a process that cannot go on. It takes the line that says why, drops all later ones, so that people find the reason at the end of the log, and
-// then does what Drain does.
-func (q *Queue) End(line []byte, limit time.Duration) {
+// CloseWith queues a last line, drops all later ones, and then calls Drain. A process that cannot continue uses it, so that the reason is the last line of the log.
+func (q *Queue) CloseWith(line []byte, limit time.Duration) {
 	q.mu.Lock()
-	if !q.ended {
-		q.ended = true
+	if !q.closed {
+		q.closed = true
 		q.add(line)
 	}
 	q.mu.Unlock()
 	q.Drain(limit)
 }
 
-// Drain returns when all lines are written, or after limit. It comes before the end of the process.
+// Drain returns when all lines are written, or after limit. Call it before the process exits.
 func (q *Queue) Drain(limit time.Duration) {
 	q.mu.Lock()
-	if !q.at {
+	if !q.writing {
 		q.mu.Unlock()
 		return
 	}
 	done := make(chan struct{})
-	q.idle = append(q.idle, done)
+	q.drainWaiters = append(q.drainWaiters, done)
 	q.mu.Unlock()
 	select {
 	case <-done:
@@ -93,26 +91,26 @@ func (q *Queue) run() {
 			if lines, lost = q.take(lines); len(lines) == 0 {
 				break
 			}
-			_, _ = q.to.Write(lines) // there is no place to report an error of the log
+			_, _ = q.out.Write(lines) // an error of the log cannot be reported anywhere
 			if lost > 0 {
-				_, _ = q.to.Write(q.dropped(lost))
+				_, _ = q.out.Write(q.droppedNotice(lost))
 			}
 		}
 	}
 }
 
-// take exchanges the waiting lines for an empty slice. If there are none, the goroutine rests.
+// take swaps the pending lines for an empty slice. If there are none, it marks the goroutine as idle.
 func (q *Queue) take(empty []byte) (lines []byte, lost int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	lines, lost = q.waiting, q.lost
-	q.waiting, q.lost = empty[:0], 0
+	lines, lost = q.pending, q.droppedLines
+	q.pending, q.droppedLines = empty[:0], 0
 	if len(lines) == 0 {
-		q.at = false
-		for _, done := range q.idle {
+		q.writing = false
+		for _, done := range q.drainWaiters {
 			close(done)
 		}
-		q.idle = nil
+		q.drainWaiters = nil
 	}
 	return lines, lost
 }

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// pipe is a log whose reader takes nothing until it is told to.
+// pipe is an output that blocks until read is closed.
 type pipe struct {
-	read chan struct{} // closed: it reads on
+	read chan struct{} // closed to unblock Write
 	text strings.Builder
 }
 
@@ -18,7 +18,7 @@ func (p *pipe) Write(b []byte) (int, error) {
 	return p.text.Write(b)
 }
 
-// TestQueue writes more lines than there is room for while nobody reads the log.
+// TestQueue overfills the queue while the output is blocked.
 func TestQueue(t *testing.T) {
 	p := &pipe{read: make(chan struct{})}
 	q := NewQueue(p, func(lines int) []byte { return fmt.Appendf(nil, "%d dropped\n", lines) })
@@ -35,30 +35,30 @@ func TestQueue(t *testing.T) {
 	fmt.Fprintln(q, "the next")
 	q.Drain(time.Minute)
 	text := p.text.String()
-	kept := strings.Count(text, "\n") - 2 // and the two lines at the end
+	retained := strings.Count(text, "\n") - 2 // and the two lines at the end
 	var want strings.Builder
-	for i := range kept {
+	for i := range retained {
 		want.WriteString(line(i))
 	}
-	fmt.Fprintf(&want, "%d dropped\nthe next\n", all-kept)
+	fmt.Fprintf(&want, "%d dropped\nthe next\n", all-retained)
 	if text != want.String() {
-		t.Errorf("of %d lines %d were written, and then %q", all, kept, text[max(0, len(text)-40):])
+		t.Errorf("of %d lines %d were written, and then %q", all, retained, text[max(0, len(text)-40):])
 	}
-	if least := queueMax / 1024; kept < least || kept > 2*least {
-		t.Errorf("%d lines were kept, want %d to %d", kept, least, 2*least)
+	if lowest := queueMax / 1024; retained < lowest || retained > 2*lowest {
+		t.Errorf("%d lines were kept, want %d to %d", retained, lowest, 2*lowest)
 	}
 	q.Drain(0) // with nothing to write it returns at once
 }
 
-// TestEnd: what other goroutines log when the process cannot go on does not hide the reason.
-func TestEnd(t *testing.T) {
+// TestCloseWith: lines that other goroutines log after a fatal error do not hide its reason.
+func TestCloseWith(t *testing.T) {
 	p := &pipe{read: make(chan struct{})}
 	close(p.read)
 	q := NewQueue(p, nil)
 	fmt.Fprintln(q, "a line")
-	q.End([]byte("the reason\n"), time.Minute)
+	q.CloseWith([]byte("the reason\n"), time.Minute)
 	fmt.Fprintln(q, "another line")
-	q.End([]byte("another reason\n"), time.Minute)
+	q.CloseWith([]byte("another reason\n"), time.Minute)
 	if got := p.text.String(); got != "a line\nthe reason\n" {
 		t.Errorf("the log is %q", got)
 	}

@@ -1,5 +1,4 @@
-// Package pidfile writes the file that tells the scripts of an operator which process to signal. It belongs to one process at a time: a
-// second start by mistake neither overwrites nor removes the file of a server that runs.
+// Package pidfile writes the process ID to a file for an operator's scripts. The file belongs to one process at a time: a second server started by mistake neither overwrites nor removes the file of the running one.
 package pidfile
 
 import (
@@ -10,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrInUse means that the process named in the file is alive and holds it.
+// ErrInUse means that a running process has locked the file.
 var ErrInUse = errors.New("the pidfile is another running server's")
 
-// File is held, by a lock, until Remove or the end of the process.
+// File is a pid file. It stays locked until Remove is called or the process exits.
 type File struct{ file *os.File }
 
-// Write takes the file for this process. It has these permissions, whatever the umask is.
+// Write locks the file and writes pid to it. The file gets exactly these permissions, regardless of the umask.
 func Write(path string, pid int, perm os.FileMode) (*File, error) {
 	for {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|unix.O_NONBLOCK, perm)
@@ -27,7 +26,7 @@ func Write(path string, pid int, perm os.FileMode) (*File, error) {
 			f.Close()
 			return nil, fmt.Errorf("%s: %w", path, ErrInUse)
 		}
-		if !names(path, f) { // its process removed it while this one opened it
+		if !refersTo(path, f) { // the previous owner removed the file while this process opened it
 			f.Close()
 			continue
 		}
@@ -43,19 +42,19 @@ func Write(path string, pid int, perm os.FileMode) (*File, error) {
 	}
 }
 
-// names reports whether the path is still that of the open file.
-func names(path string, f *os.File) bool {
-	there, err := os.Stat(path)
+// refersTo reports whether path still refers to the open file.
+func refersTo(path string, f *os.File) bool {
+	atPath, err := os.Stat(path)
 	if err != nil {
 		return false
 	}
-	own, err := f.Stat()
-	return err == nil && os.SameFile(own, there)
+	opened, err := f.Stat()
+	return err == nil && os.SameFile(opened, atPath)
 }
 
-// Remove removes the file and ends its lock. A file that somebody else has put in its place stays.
+// Remove removes the file and releases the lock. If another process has replaced the file, the new one stays.
 func (p *File) Remove() {
-	if names(p.file.Name(), p.file) {
+	if refersTo(p.file.Name(), p.file) {
 		os.Remove(p.file.Name())
 	}
 	p.file.Close()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestOneProcess: the file is the first one's until that ends, however it ends.
+// TestOneProcess: the file belongs to the first process until that exits, for whatever reason.
 func TestOneProcess(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pid")
 	if err := os.WriteFile(path, []byte("123456789\n"), 0o644); err != nil { // of a process that was killed
@@ -35,7 +35,7 @@ func TestOneProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(path); err != nil { // an operator, who then starts another
+	if err := os.Remove(path); err != nil { // an operator removes it and starts another server
 		t.Fatal(err)
 	}
 	third, err := Write(path, 3, 0o644)

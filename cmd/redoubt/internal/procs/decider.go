@@ -5,153 +5,148 @@ import (
 	"time"
 )
 
-// Limits of a decider. A window is a period of windowTime, whose requests are counted.
+// Limits of a decider. A window is a period of windowTime in which requests are counted. An experiment measures the throughput with one processor and with all of them.
 const (
-	answersLeast = 100 // answers in a window; with fewer there is nothing to gain
-	messageWorth = 20  // answers that a Raft message counts for on a node that answers few requests itself
-	batchMost    = 64  // requests per message on a node that only follows; there is one message for each batch
-	armWindows   = 5   // windows of a trial with one choice at a time; the first one is not counted, since threads have to settle
-	trialWindows = 4 * armWindows
-	perChoice    = 2 * (armWindows - 1) // windows of a trial that count for one choice
-	gainLeast    = 1.1                  // how much better the unexpected choice must be
-	restFirst    = 50                   // windows until the first trial for a kind of load, and between trials after a surprise
-	restMost     = 1000                 // windows between trials if there was no surprise for long
-	idleLeast    = 50                   // windows in a row without a request, after which the node rests
-	idleMost     = windowTime / 4       // processor time in each of them at most: a node that catches up or compacts is not idle
-	strangeMost  = 3                    // windows in a row with another kind of load, before the decider believes it
+	repliesMin            = 100 // replies per window; with fewer there is nothing to gain
+	repliesPerMessage     = 20  // weight of a Raft message on a node that has few requests of its own
+	requestsPerMessageMax = 64  // up to which one processor is expected to suffice on a node that only replicates; each batch is one message
+	phaseWindows          = 5   // windows per phase of an experiment; the first is not counted, since threads have to settle
+	experimentWindows     = 4 * phaseWindows
+	samplesPerChoice      = 2 * (phaseWindows - 1) // windows of an experiment that count for each choice
+	gainMin               = 1.1                    // factor by which the unexpected choice must be better
+	intervalMin           = 50                     // windows until the first experiment for a kind of load, and after an experiment that changed the choice
+	intervalMax           = 1000                   // windows between experiments once they have long confirmed the choice
+	idleWindowsMin        = 50                     // consecutive windows without a request after which the node is idle
+	idleCPUTimeMax        = windowTime / 4         // CPU time per idle window: a node that catches up or compacts is not idle
+	mismatchesMax         = 3                      // consecutive windows with another kind of load after which the decider resets
 
-	workMost = 75 * time.Microsecond // processor time for each read of a socket, with all its requests, up to which one processor is expected to be enough
+	cpuTimePerReadMax = 75 * time.Microsecond // CPU time per socket read, including its requests, up to which one processor is expected to suffice
 )
 
 // load is what happened in a window.
 type load struct {
-	answered int64         // requests
-	reads    int64         // of sockets
-	messages int64         // from other members of the group
-	applied  int64         // requests in applied log entries
-	ran      time.Duration // time on all processors
-	heavy    bool          // some work needed all processors
-	spare    bool          // one processor would have been enough for all that was done
+	replies          int64         // requests that were answered
+	reads            int64         // socket reads
+	messages         int64         // from other members of the group
+	applied          int64         // requests in applied log entries
+	cpuTime          time.Duration // on all processors together
+	hadHeavyWork     bool          // some work needed all processors
+	fitsOneProcessor bool          // one processor would have been enough for this window
 }
 
-// done returns the measure of a window: the answers, or on a node that only follows, its work for other members.
-func (l load) done() int64 {
-	if l.follows() {
-		return messageWorth * l.messages
+// throughput returns the number of replies, or the weighted number of messages on a node that only replicates.
+func (l load) throughput() int64 {
+	if l.onlyReplicates() {
+		return repliesPerMessage * l.messages
 	}
-	return l.answered
+	return l.replies
 }
 
-// follows reports whether the work comes from other members.
-func (l load) follows() bool { return l.answered < answersLeast }
+// onlyReplicates reports whether nearly all work comes from other members.
+func (l load) onlyReplicates() bool { return l.replies < repliesMin }
 
-// expects returns whether one processor should be enough, without a trial. The event loop's single thread reads each socket and sends the
-// replies. To wake other threads for the rest costs some microseconds each time, so there has to be enough work for them. On a node that only
-// follows, the same holds for the work that a message brings.
+// expectsOne predicts, without an experiment, whether one processor is enough. The event loop's thread reads each socket and sends the replies. Waking other threads for the rest costs a few microseconds each time, so there must be enough work for them. On a node that only replicates, the same applies to the work per message.
 //
-//	50 clients, 16 requests at once: SET 34 us a read, HSET 40, ZADD 53, MSET 190; 64 at once: LPUSH 100
-func (l load) expects() (one bool) {
-	if l.follows() {
-		return l.applied < batchMost*l.messages
+// CPU time per read with 50 clients and pipelines of 16: SET 34 us, HSET 40, ZADD 53, MSET 190. With pipelines of 64: LPUSH 100.
+func (l load) expectsOne() (one bool) {
+	if l.onlyReplicates() {
+		return l.applied < requestsPerMessageMax*l.messages
 	}
-	return l.ran < workMost*time.Duration(l.reads)
+	return l.cpuTime < cpuTimePerReadMax*time.Duration(l.reads)
 }
 
-// decider chooses between one processor and all of them. It goes by the kind of load, and by trials. Trials are noisy, so they have to show a
-// clear difference. It uses only counts, so tests need no clock.
+// decider chooses between one processor and all of them, from the kind of load and from experiments. Experiments are noisy, so they must show a clear difference. It uses only counts, so tests need no clock.
 type decider struct {
-	kind    bool // the expectation when the choice was made
-	one     bool // the choice: one processor
-	trying  bool
-	n       int                 // windows of the present trial so far
-	counts  [2][perChoice]int64 // done in the windows that count: with all processors, with one
-	counted [2]int
-	rest    int // windows between trials
-	left    int // windows left until the next trial
-	strange int
-	idle    int // windows in a row without a request
+	expectedOne      bool // the prediction when the choice was made
+	useOne           bool // the current choice
+	experimenting    bool
+	experimentWindow int                        // windows of the current experiment so far
+	samples          [2][samplesPerChoice]int64 // throughput of the counted windows: [0] with all processors, [1] with one
+	sampleCount      [2]int
+	interval         int // windows between experiments
+	untilExperiment  int // windows until the next experiment
+	mismatches       int
+	idleWindows      int // consecutive windows without a request
 }
 
-// rests reports whether the node has no requests. Then only clocks run, which wake a thread a hundred times a second for a few microseconds.
-// With more processors each of them would wake another thread, which looks for more work.
-func (d *decider) rests() bool { return d.idle >= idleLeast }
+// isIdle reports whether the node has no requests. Then only timers run, which wake a thread a hundred times a second for a few microseconds. With more processors, each of them would wake a second thread that looks for work.
+func (d *decider) isIdle() bool { return d.idleWindows >= idleWindowsMin }
 
-// window takes the load of the window that has just ended, and returns whether the next one gets one processor.
-func (d *decider) window(l load) (one bool) {
+// observe takes the load of the window that has just ended, and returns whether the next window gets one processor.
+func (d *decider) observe(l load) (one bool) {
 	switch {
-	case l.heavy: // such a window says nothing
+	case l.hadHeavyWork: // such a window is not representative
 		return d.next()
-	case l.done() < answersLeast:
-		idle := d.idle + 1
-		if l.answered > 0 || l.ran > idleMost {
+	case l.throughput() < repliesMin:
+		idle := d.idleWindows + 1
+		if l.replies > 0 || l.cpuTime > idleCPUTimeMax {
 			idle = 0
 		}
-		*d = decider{idle: idle}
-		return d.rests()
-	case d.rest == 0:
-		d.begin(l.expects())
-	case d.kind != l.expects():
-		if d.strange++; d.strange >= strangeMost {
-			d.begin(l.expects())
+		*d = decider{idleWindows: idle}
+		return d.isIdle()
+	case d.interval == 0:
+		d.reset(l.expectsOne())
+	case d.expectedOne != l.expectsOne():
+		if d.mismatches++; d.mismatches >= mismatchesMax {
+			d.reset(l.expectsOne())
 		}
-	case d.trying:
-		d.strange = 0
-		d.try(l.done())
+	case d.experimenting:
+		d.mismatches = 0
+		d.recordSample(l.throughput())
 	default:
-		d.strange = 0
-		d.left--
-		if d.left <= 0 && !(d.one && l.spare) || d.left <= -restMost { // if one processor has time left, more of them will hardly do better
-			d.trying, d.n, d.counted = true, 0, [2]int{}
+		d.mismatches = 0
+		d.untilExperiment--
+		if d.untilExperiment <= 0 && !(d.useOne && l.fitsOneProcessor) || d.untilExperiment <= -intervalMax { // if one processor has time to spare, more of them will hardly do better
+			d.experimenting, d.experimentWindow, d.sampleCount = true, 0, [2]int{}
 		}
 	}
 	return d.next()
 }
 
-func (d *decider) begin(kind bool) {
-	*d = decider{kind: kind, one: kind, rest: restFirst, left: restFirst}
+func (d *decider) reset(expectedOne bool) {
+	*d = decider{expectedOne: expectedOne, useOne: expectedOne, interval: intervalMin, untilExperiment: intervalMin}
 }
 
-// next returns whether the next window gets one processor. A trial goes A B B A, where A is the present choice. So a load that only grows, or
-// only falls, favours neither.
+// next returns whether the next window gets one processor. An experiment has the phases A B B A, where A is the current choice, so that a steadily rising or falling load favours neither.
 func (d *decider) next() bool {
-	if !d.trying {
-		return d.one
+	if !d.experimenting {
+		return d.useOne
 	}
-	arm := d.n / armWindows
-	return d.one != (arm == 1 || arm == 2)
+	phase := d.experimentWindow / phaseWindows
+	return d.useOne != (phase == 1 || phase == 2)
 }
 
-func (d *decider) try(done int64) {
-	if d.n%armWindows > 0 {
+func (d *decider) recordSample(throughput int64) {
+	if d.experimentWindow%phaseWindows > 0 {
 		choice := 0
 		if d.next() {
 			choice = 1
 		}
-		d.counts[choice][d.counted[choice]] = done
-		d.counted[choice]++
+		d.samples[choice][d.sampleCount[choice]] = throughput
+		d.sampleCount[choice]++
 	}
-	if d.n++; d.n < trialWindows {
+	if d.experimentWindow++; d.experimentWindow < experimentWindows {
 		return
 	}
-	d.trying = false
-	choice := d.judge(median(d.counts[0]), median(d.counts[1]))
-	if choice != d.one {
-		d.rest = restFirst
+	d.experimenting = false
+	choice := d.prefersOne(median(d.samples[0]), median(d.samples[1]))
+	if choice != d.useOne {
+		d.interval = intervalMin
 	} else {
-		d.rest = min(2*d.rest, restMost)
+		d.interval = min(2*d.interval, intervalMax)
 	}
-	d.one, d.left = choice, d.rest
+	d.useOne, d.untilExperiment = choice, d.interval
 }
 
-func (d *decider) judge(all, one float64) bool {
-	if d.kind {
-		return all <= gainLeast*one
+func (d *decider) prefersOne(all, one float64) bool {
+	if d.expectedOne {
+		return all <= gainMin*one
 	}
-	return one > gainLeast*all
+	return one > gainMin*all
 }
 
-// median ignores windows in which the disk was slow.
-func median(counts [perChoice]int64) float64 {
+// median is used instead of the mean, to ignore windows in which the disk was slow.
+func median(counts [samplesPerChoice]int64) float64 {
 	slices.Sort(counts[:])
-	return float64(counts[perChoice/2-1]+counts[perChoice/2]) / 2
+	return float64(counts[samplesPerChoice/2-1]+counts[samplesPerChoice/2]) / 2
 }

@@ -30,7 +30,7 @@ func TestQuota(t *testing.T) {
 		for name, text := range c.files {
 			system[name] = &fstest.MapFile{Data: []byte(text)}
 		}
-		if got := within(8, quota(system)); got != c.want {
+		if got := capToQuota(8, cpuQuota(system)); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestLimitChanges(t *testing.T) {
 	var limit, processors atomic.Int64
 	limit.Store(1)
 	tuner := newTuner(func(n int) { processors.Store(int64(n)) }, 4)
-	tuner.allowed, tuner.lookEvery = func() int { return int(limit.Load()) }, time.Millisecond
+	tuner.allowed, tuner.limitInterval = func() int { return int(limit.Load()) }, time.Millisecond
 	tuner.Start(func() Counts { return Counts{} })
 	defer tuner.Stop()
 	for _, n := range []int64{1, 3, 1, 2} {

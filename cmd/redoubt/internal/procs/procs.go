@@ -1,10 +1,6 @@
-// Package procs chooses how many processors Go's scheduler uses for the present load: all, or one.
+// Package procs chooses how many processors Go's scheduler uses for the current load: all, or one.
 //
-// A server with many clients that send single small requests does little work for each wake-up of a thread. With several processors, Go's
-// scheduler wakes a thread for nearly everything that becomes ready, and the thread often finds nothing to do. With one processor, the next
-// goroutine runs on the same thread, with a warm cache. If each read of a socket brings much work, a second processor is useful. The processor
-// time for each read shows which case it is; on a member without clients, the number of requests for each message does. Trials check that now
-// and then. docs/design/scheduling.md has the reasons.
+// A server with many clients that send single small requests does little work per wake-up of a thread. With several processors, Go's scheduler wakes a thread for nearly everything that becomes ready, and the thread often finds nothing to do. With one processor, the next goroutine runs on the same thread, with a warm cache. If each socket read brings a lot of work, a second processor is useful. The CPU time per read shows which case applies; on a member without clients, the number of requests per message does. Periodic experiments check the prediction. docs/design/scheduling.md has the reasons.
 package procs
 
 import (
@@ -14,49 +10,49 @@ import (
 )
 
 const (
-	windowTime = 20 * time.Millisecond
-	restTime   = 5 * windowTime  // between two looks while there are no requests
-	limitTime  = 5 * time.Second // between two looks at the system's limits
-	longLeast  = 5               // processors during long work
-	spareMost  = 0.9             // share of a window that the process may run for one processor to have been enough
+	windowTime            = 20 * time.Millisecond
+	idleWindowTime        = 5 * windowTime  // length of a window while there are no requests
+	limitCheckInterval    = 5 * time.Second // between two checks of the system's CPU limits
+	longWorkProcessorsMin = 5               // processors during long work
+	oneProcessorUsageMax  = 0.9             // fraction of a window below which the CPU time counts as fitting on one processor
 )
 
 // Tuner sets GOMAXPROCS for the whole process, so a program has only one. The methods of a nil Tuner do nothing.
 type Tuner struct {
-	set   func(processors int)
-	stop  chan struct{}
-	ended chan struct{}
+	setProcessors func(processors int)
+	stop          chan struct{}
+	done          chan struct{}
 
-	allowed   func() int    // returns how many processors the system allows; nil if that never changes
-	machine   int           // processors, whatever the quota
-	lookEvery time.Duration // interval for that question
+	allowed           func() int    // returns how many processors the system allows; nil if that never changes
+	machineProcessors int           // regardless of the quota
+	limitInterval     time.Duration // between two calls of allowed
 
-	mu       sync.Mutex // held while the world stops
-	all      int
-	one      bool // the decider's choice
-	heavy    int  // pieces of work under way that need all processors
-	long     int  // those of them that Long has announced
-	wasHeavy bool // there was such work since the last window, which then says nothing
-	now      int  // the present number of processors
+	mu         sync.Mutex // held while GOMAXPROCS stops the world
+	available  int
+	useOne     bool // the decider's choice
+	heavyTasks int  // running tasks that need all processors
+	longTasks  int  // those among them that were announced by Long
+	wasHeavy   bool // a heavy task ran in this window, which is therefore not representative
+	current    int  // the current GOMAXPROCS
 }
 
-// New sets all processors that the system allows this process, which stay until Start. By itself Go would use two for a limit of one.
+// New sets GOMAXPROCS to all processors that the system allows; that holds until Start. By itself, Go would use two under a limit of one.
 func New() *Tuner {
-	all := allowed()
+	all := allowedProcessors()
 	runtime.GOMAXPROCS(all)
 	t := newTuner(func(n int) { runtime.GOMAXPROCS(n) }, all)
-	t.allowed, t.lookEvery = allowed, limitTime
+	t.allowed, t.limitInterval = allowedProcessors, limitCheckInterval
 	return t
 }
 
 func newTuner(set func(int), all int) *Tuner {
-	return &Tuner{set: set, machine: runtime.NumCPU(), all: all, now: all, stop: make(chan struct{}), ended: make(chan struct{})}
+	return &Tuner{setProcessors: set, machineProcessors: runtime.NumCPU(), available: all, current: all, stop: make(chan struct{}), done: make(chan struct{})}
 }
 
-// Counts are a program's counters since its start.
+// Counts are the program's counters since startup.
 type Counts struct {
-	Answered int64 // requests
-	Reads    int64 // of sockets
+	Answered int64 // requests that were answered
+	Reads    int64 // socket reads
 	Messages int64 // from other members of its group
 	Applied  int64 // requests in log entries, of any member
 }
@@ -79,72 +75,71 @@ func (t *Tuner) Heavy(begins bool) {
 	defer t.mu.Unlock()
 	t.wasHeavy = true
 	if begins {
-		t.heavy++
+		t.heavyTasks++
 	} else {
-		t.heavy--
+		t.heavyTasks--
 	}
 	t.adjust()
 }
 
-// Long is Heavy for work that also keeps apply, the collector and the disk's threads busy. Go lets a goroutine wait for 10 ms when all its
-// processors are taken. So a small machine gets more than it has, and the system shares them.
+// Long is Heavy for work that also keeps apply, the garbage collector and the I/O threads busy. When all processors are taken, Go lets a goroutine wait for 10 ms. So on a small machine GOMAXPROCS is set above the number of CPUs, and the kernel shares them.
 func (t *Tuner) Long(begins bool) {
 	if t == nil {
 		return
 	}
 	t.mu.Lock()
 	if begins {
-		t.long++
+		t.longTasks++
 	} else {
-		t.long--
+		t.longTasks--
 	}
 	t.mu.Unlock()
 	t.Heavy(begins)
 }
 
-// Stop sets all processors again, and returns when nothing more will change. Call it after Start.
+// Stop restores all processors, and returns once the tuner's goroutine has exited. Call it only after Start.
 func (t *Tuner) Stop() {
 	if t == nil {
 		return
 	}
 	close(t.stop)
-	<-t.ended
+	<-t.done
 }
 
 func (t *Tuner) run(counts func() Counts) {
-	defer close(t.ended)
+	defer close(t.done)
 	var d decider
 	timer := time.NewTimer(windowTime)
-	before, began, ran := counts(), time.Now(), processorTime()
-	looked := began
+	before, began, cpuBefore := counts(), time.Now(), processCPUTime()
+	limitChecked := began
 	for {
 		select {
 		case <-timer.C:
 		case <-t.stop:
-			t.wish(false)
+			t.setChoice(false)
 			return
 		}
-		after, now, runs := counts(), time.Now(), processorTime()
+		after, now, cpuAfter := counts(), time.Now(), processCPUTime()
 		// The timer may be late, and more so with one processor. So the counts are scaled to a whole window.
-		share := float64(windowTime) / float64(max(now.Sub(began), 1))
-		since := func(after, before int64) int64 { return int64(float64(after-before) * share) }
+		scale := float64(windowTime) / float64(max(now.Sub(began), 1))
+		since := func(after, before int64) int64 { return int64(float64(after-before) * scale) }
 		l := load{
-			answered: since(after.Answered, before.Answered),
-			reads:    since(after.Reads, before.Reads),
-			messages: since(after.Messages, before.Messages),
-			applied:  since(after.Applied, before.Applied),
-			ran:      time.Duration(since(int64(runs), int64(ran))),
-			heavy:    t.hadHeavy(),
-			spare:    float64(runs-ran) < spareMost*float64(now.Sub(began)),
+			replies:          since(after.Answered, before.Answered),
+			reads:            since(after.Reads, before.Reads),
+			messages:         since(after.Messages, before.Messages),
+			applied:          since(after.Applied, before.Applied),
+			cpuTime:          time.Duration(since(int64(cpuAfter), int64(cpuBefore))),
+			hadHeavyWork:     t.hadHeavy(),
+			fitsOneProcessor: float64(cpuAfter-cpuBefore) < oneProcessorUsageMax*float64(now.Sub(began)),
 		}
-		before, began, ran = after, now, runs
-		if t.allowed != nil && now.Sub(looked) >= t.lookEvery {
-			looked = now
-			t.limit(t.allowed())
+		before, began, cpuBefore = after, now, cpuAfter
+		if t.allowed != nil && now.Sub(limitChecked) >= t.limitInterval {
+			limitChecked = now
+			t.setAvailable(t.allowed())
 		}
-		t.wish(d.window(l))
-		if d.rests() {
-			timer.Reset(restTime)
+		t.setChoice(d.observe(l))
+		if d.isIdle() {
+			timer.Reset(idleWindowTime)
 		} else {
 			timer.Reset(windowTime)
 		}
@@ -154,37 +149,37 @@ func (t *Tuner) run(counts func() Counts) {
 func (t *Tuner) hadHeavy() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	had := t.wasHeavy || t.heavy > 0
+	had := t.wasHeavy || t.heavyTasks > 0
 	t.wasHeavy = false
 	return had
 }
 
-// limit sets how many processors there are from now on.
-func (t *Tuner) limit(n int) {
+// setAvailable sets how many processors there are from now on.
+func (t *Tuner) setAvailable(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.all = n
+	t.available = n
 	t.adjust()
 }
 
-func (t *Tuner) wish(one bool) {
+func (t *Tuner) setChoice(one bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.one = one
+	t.useOne = one
 	t.adjust()
 }
 
-// adjust needs mu.
+// adjust sets GOMAXPROCS from the current state. The caller holds mu.
 func (t *Tuner) adjust() {
-	n := t.all
+	n := t.available
 	switch {
-	case t.long > 0 && n >= t.machine: // under a quota, more threads would be stopped for the rest of its period
-		n = max(n, longLeast)
-	case t.one && t.heavy == 0:
+	case t.longTasks > 0 && n >= t.machineProcessors: // under a quota, more threads would be throttled for the rest of its period
+		n = max(n, longWorkProcessorsMin)
+	case t.useOne && t.heavyTasks == 0:
 		n = 1
 	}
-	if n != t.now {
-		t.now = n
-		t.set(n)
+	if n != t.current {
+		t.current = n
+		t.setProcessors(n)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// machine answers requests: a number in each window with all processors, a number with one, and a number for each read.
+// machine models throughput: requests per window with all processors, per window with one, and per socket read.
 type machine struct{ all, one, together float64 }
 
 func (m machine) window(one bool, noise float64, r *rand.Rand) load {
@@ -16,7 +16,7 @@ func (m machine) window(one bool, noise float64, r *rand.Rand) load {
 		n = m.one
 	}
 	n *= 1 + noise*(2*r.Float64()-1)
-	return load{answered: int64(n), reads: int64(n / m.together), ran: windowTime}
+	return load{replies: int64(n), reads: int64(n / m.together), cpuTime: windowTime}
 }
 
 // drive runs n windows and returns the requests done as a share of what was possible.
@@ -24,8 +24,8 @@ func drive(d *decider, m machine, n int, noise float64, r *rand.Rand) (share flo
 	one, done := d.next(), 0.0
 	for range n {
 		l := m.window(one, noise, r)
-		done += float64(l.answered)
-		one = d.window(l)
+		done += float64(l.replies)
+		one = d.observe(l)
 	}
 	return done / (max(m.all, m.one) * float64(n))
 }
@@ -47,36 +47,36 @@ func TestDecider(t *testing.T) {
 	} {
 		r := rand.New(rand.NewPCG(1, 2))
 		var d decider
-		drive(&d, test.m, restFirst+trialWindows+2, 0.05, r)
-		if d.one != test.one {
-			t.Errorf("%s: after the first trial one = %v", test.name, d.one)
+		drive(&d, test.m, intervalMin+experimentWindows+2, 0.05, r)
+		if d.useOne != test.one {
+			t.Errorf("%s: after the first trial one = %v", test.name, d.useOne)
 		}
-		if share := drive(&d, test.m, 5000, 0.2, r); test.m.all > answersLeast && share < 0.96 {
+		if share := drive(&d, test.m, 5000, 0.2, r); test.m.all > repliesMin && share < 0.96 {
 			t.Errorf("%s: %.1f %% of what can be done", test.name, 100*share)
 		}
 	}
 }
 
-// TestAnotherKindOfLoad: the decider follows a new kind of load at once, without a trial.
+// TestAnotherKindOfLoad: the decider adapts to a new kind of load at once, without an experiment.
 func TestAnotherKindOfLoad(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	var d decider
 	for round := range 10 {
 		drive(&d, machine{1000, 1250, 1}, 300, 0.1, r)
-		if !d.one {
+		if !d.useOne {
 			t.Fatalf("round %d: all for requests that come alone", round)
 		}
-		drive(&d, machine{8000, 6000, 64}, strangeMost, 0.1, r)
-		if d.one {
+		drive(&d, machine{8000, 6000, 64}, mismatchesMax, 0.1, r)
+		if d.useOne {
 			t.Fatalf("round %d: one for pipelines", round)
 		}
 		drive(&d, machine{8000, 6000, 64}, 300, 0.1, r)
-		drive(&d, machine{1000, 1250, 1}, strangeMost, 0.1, r)
+		drive(&d, machine{1000, 1250, 1}, mismatchesMax, 0.1, r)
 	}
 }
 
-// TestFollowing: for a member with few clients or none, the messages of others decide.
-func TestFollowing(t *testing.T) {
+// TestMemberThatOnlyReplicates: on a member with few clients or none, the messages from other members decide.
+func TestMemberThatOnlyReplicates(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		l    load
@@ -86,74 +86,73 @@ func TestFollowing(t *testing.T) {
 		{"reads, of which a follower sees only that it is asked", load{messages: 80}, true},
 		{"large batches", load{messages: 60, applied: 6000}, false},
 		{"heartbeats", load{messages: 2}, false},
-		{"a client that looks now and then", load{answered: 3, reads: 3, messages: 60, applied: 1200}, true},
-		{"clients of its own, each read of which brings much to do", load{answered: 3000, reads: 200, messages: 60, applied: 3000, ran: 200 * 2 * workMost}, false},
-		{"and with less", load{answered: 3000, reads: 200, messages: 60, applied: 3000, ran: 200 * workMost / 2}, true},
+		{"a client that looks now and then", load{replies: 3, reads: 3, messages: 60, applied: 1200}, true},
+		{"clients of its own, each read of which brings much to do", load{replies: 3000, reads: 200, messages: 60, applied: 3000, cpuTime: 200 * 2 * cpuTimePerReadMax}, false},
+		{"and with less", load{replies: 3000, reads: 200, messages: 60, applied: 3000, cpuTime: 200 * cpuTimePerReadMax / 2}, true},
 	} {
 		var d decider
-		for range idleLeast - 1 {
-			if one := d.window(test.l); one != test.one {
+		for range idleWindowsMin - 1 {
+			if one := d.observe(test.l); one != test.one {
 				t.Fatalf("%s: one = %v", test.name, one)
 			}
 		}
 	}
 }
 
-// TestRest: a node without requests has one processor after a second, until the first request.
-func TestRest(t *testing.T) {
+// TestIdleNode: a node without requests has one processor after a second, until the first request.
+func TestIdleNode(t *testing.T) {
 	var d decider
 	for round := range 3 {
-		for i := range 2 * idleLeast {
-			if one, want := d.window(load{messages: 2}), i >= idleLeast-1; one != want || d.rests() != want {
-				t.Fatalf("round %d, quiet window %d: one = %v, rests = %v", round, i+1, one, d.rests())
+		for i := range 2 * idleWindowsMin {
+			if one, want := d.observe(load{messages: 2}), i >= idleWindowsMin-1; one != want || d.isIdle() != want {
+				t.Fatalf("round %d, quiet window %d: one = %v, rests = %v", round, i+1, one, d.isIdle())
 			}
 		}
-		work := []load{{answered: 1, reads: 1}, {messages: 2, ran: windowTime}}[round%2]
-		if d.window(work) || d.rests() {
+		work := []load{{replies: 1, reads: 1}, {messages: 2, cpuTime: windowTime}}[round%2]
+		if d.observe(work) || d.isIdle() {
 			t.Fatalf("round %d: the node rests with %+v", round, work)
 		}
 	}
 }
 
-func TestHeavyWindowsTellNothing(t *testing.T) {
+func TestHeavyWindowsAreIgnored(t *testing.T) {
 	var d decider
-	light := load{answered: 1000, reads: 900}
-	for _, before := range []int{0, 5, restFirst + armWindows + 2} { // at the start, between trials, and during one
+	light := load{replies: 1000, reads: 900}
+	for _, before := range []int{0, 5, intervalMin + phaseWindows + 2} { // at the start, between experiments, and during one
 		for range before {
-			d.window(light)
+			d.observe(light)
 		}
 		was := d
 		for i := range 200 {
-			if one := d.window(load{answered: int64(1000 + 100*(i%7)), reads: 900, heavy: true}); one != was.next() || d != was {
+			if one := d.observe(load{replies: int64(1000 + 100*(i%7)), reads: 900, hadHeavyWork: true}); one != was.next() || d != was {
 				t.Fatalf("after %d windows: one = %v, %+v, of %+v", before, one, d, was)
 			}
 		}
 	}
 }
 
-// TestNothingToGain: while one processor has time left, trials come only every 20 seconds.
+// TestNothingToGain: while one processor has time to spare, experiments run only every 20 seconds.
 func TestNothingToGain(t *testing.T) {
 	for _, test := range []struct {
-		spare bool
-		least int
-	}{{false, restFirst}, {true, restFirst + restMost}} {
+		spare    bool
+		minCount int
+	}{{false, intervalMin}, {true, intervalMin + intervalMax}} {
 		var d decider
 		n := 0
-		for ; !d.trying && n < 10*restMost; n++ {
-			d.window(load{answered: 1000, reads: 900, spare: test.spare})
+		for ; !d.experimenting && n < 10*intervalMax; n++ {
+			d.observe(load{replies: 1000, reads: 900, fitsOneProcessor: test.spare})
 		}
-		if n < test.least || n > test.least+2 {
-			t.Errorf("spare = %v: the first trial after %d windows, want %d", test.spare, n, test.least)
+		if n < test.minCount || n > test.minCount+2 {
+			t.Errorf("spare = %v: the first trial after %d windows, want %d", test.spare, n, test.minCount)
 		}
 	}
 }
 
-// TestHeavyWorkGivesBack: after heavy work the processors go back at once. Otherwise a member whose store flushes and compacts all the time
-// would always have all of them.
-func TestHeavyWorkGivesBack(t *testing.T) {
+// TestProcessorsAreReleasedAfterHeavyWork: GOMAXPROCS drops as soon as heavy work ends. Otherwise a member whose store flushes and compacts all the time would always use all processors.
+func TestProcessorsAreReleasedAfterHeavyWork(t *testing.T) {
 	processors := 4
 	tuner := newTuner(func(n int) { processors = n }, 4)
-	tuner.wish(true)
+	tuner.setChoice(true)
 	for range 2 {
 		for _, step := range []struct {
 			begins bool
@@ -210,11 +209,11 @@ func TestTuner(t *testing.T) {
 
 // Long work gets spare processors on a small machine, but not beyond a quota.
 func TestLongWork(t *testing.T) {
-	for _, c := range []struct{ machine, allowed, want int }{{2, 2, longLeast}, {16, 16, 16}, {16, 2, 2}} {
+	for _, c := range []struct{ machine, allowed, want int }{{2, 2, longWorkProcessorsMin}, {16, 16, 16}, {16, 2, 2}} {
 		processors := c.allowed
 		tuner := newTuner(func(n int) { processors = n }, c.allowed)
-		tuner.machine = c.machine
-		tuner.wish(true)
+		tuner.machineProcessors = c.machine
+		tuner.setChoice(true)
 		if tuner.Long(true); processors != c.want {
 			t.Errorf("%+v: %d processors", c, processors)
 		}

@@ -11,25 +11,25 @@ import (
 	"unicode"
 )
 
-// Verdict says in a sentence whether the group works, and returns whether it does.
-func (g *Group) Verdict() (sentence string, works bool) {
-	voters, answer, leader := 0, 0, ""
+// Summary describes in a sentence whether the group works, and returns whether it does.
+func (g *Group) Summary() (sentence string, works bool) {
+	voters, reachable, leader := 0, 0, ""
 	for _, m := range g.Members {
-		if m.Leads {
+		if m.IsLeader {
 			leader = printable(m.Name)
 		}
 		if m.Role != "voter" {
 			continue
 		}
 		voters++
-		if m.Heard || m.Err == nil {
-			answer++
+		if m.Reachable || m.Err == nil {
+			reachable++
 		}
 	}
 	needed := voters/2 + 1
-	count := fmt.Sprintf("%d of %d voters answer, %d are needed", answer, voters, needed)
+	count := fmt.Sprintf("%d of %d voters answer, %d are needed", reachable, voters, needed)
 	switch {
-	case answer < needed:
+	case reachable < needed:
 		return "The group has lost its quorum: no writes, and no reads but those of READONLY. " + count + ".", false
 	case leader == "":
 		return "The group has no leader now: writes wait. " + count + ".", false
@@ -37,7 +37,7 @@ func (g *Group) Verdict() (sentence string, works bool) {
 		return "Reads and deletes work, but writes that grow the data are refused, as the alarms say: " + count + ".", true
 	case voters == 1:
 		return "Reads and writes work. The group is one node: without it both stop.", true
-	case answer == needed:
+	case reachable == needed:
 		return "Reads and writes work. Losing one more voter would stop both: " + count + ".", true
 	}
 	return "Reads and writes work: " + count + ".", true
@@ -47,17 +47,17 @@ func refusesWrites(a Alarm) bool {
 	return a.Name == "NOSPACE" || a.Name == "FULLDISK" || a.Name == "NOMEMORY"
 }
 
-// Write writes the verdict, the alarms and a table of the members.
+// Write writes the summary, the alarms and a table of the members.
 func (g *Group) Write(w io.Writer) error {
-	verdict, _ := g.Verdict()
-	fmt.Fprintln(w, verdict)
+	summary, _ := g.Summary()
+	fmt.Fprintln(w, summary)
 	for _, a := range g.Alarms {
 		fmt.Fprintf(w, "ALARM %s, raised by %s: %s\n", printable(a.Name), printable(a.Node), printable(a.Reason))
 	}
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")
 	}
-	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n", printable(g.Revision), printable(g.Term), printable(g.Asked))
+	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n", printable(g.Revision), printable(g.Term), printable(g.Source))
 	var newest int64
 	for _, m := range g.Members {
 		newest = max(newest, m.Applied)
@@ -66,50 +66,50 @@ func (g *Group) Write(w io.Writer) error {
 	fmt.Fprintln(table, "NODE\tROLE\tADDRESS\tVERSION\tUP\tBEHIND\tDISK SYNC\tCLIENTS\tMEMORY\tDATA\tSTATE")
 	for _, m := range g.Members {
 		role := m.Role
-		if m.Leads {
+		if m.IsLeader {
 			role = "leader"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t", printable(m.Name), printable(role), printable(m.Address))
 		if m.Err != nil {
-			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", behind(newest-m.Applied), m.trouble())
+			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.Applied), m.failure())
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\tanswers\n", printable(m.Version), span(m.Up), behind(newest-m.Applied), syncTime(m.Sync),
-			m.Clients, size(m.Memory), size(m.Disk))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\tanswers\n", printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.Applied), formatSyncTime(m.SyncTime),
+			m.Clients, formatSize(m.Memory), formatSize(m.Disk))
 	}
 	return table.Flush()
 }
 
-// trouble says why a member did not answer. It tells a lost member from one that only this machine cannot reach.
-func (m *Member) trouble() string {
+// failure describes why a member did not reply. It distinguishes a lost member from one that only this machine cannot reach.
+func (m *Member) failure() string {
 	err := m.Err
 	for next := errors.Unwrap(err); next != nil; next = errors.Unwrap(err) {
 		err = next
 	}
-	if m.Heard {
+	if m.Reachable {
 		return "works, but gave no answer here: " + printable(err.Error())
 	}
 	return "LOST: " + printable(err.Error())
 }
 
-// behind returns how many entries of the log a member lacks. Between two reports a healthy member lacks some.
-func behind(entries int64) string {
+// formatLag formats the number of log entries that a member lacks. Even a healthy member lacks some between two reports.
+func formatLag(entries int64) string {
 	if entries == 0 {
 		return "0"
 	}
 	return fmt.Sprintf("%d entries", entries)
 }
 
-// syncTime is empty for a member that has synced nothing lately.
-func syncTime(d time.Duration) string {
+// formatSyncTime returns "-" for a member that has not synced recently.
+func formatSyncTime(d time.Duration) string {
 	if d == 0 {
 		return "-"
 	}
 	return d.Round(10 * time.Microsecond).String()
 }
 
-// span writes a time as people say it, by its two largest units.
-func span(d time.Duration) string {
+// formatDuration formats a duration in the largest unit that gives a number of at least two.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
 		return fmt.Sprintf("%d days", d/(24*time.Hour))
@@ -121,7 +121,7 @@ func span(d time.Duration) string {
 	return fmt.Sprintf("%d s", d/time.Second)
 }
 
-func size(bytes int64) string {
+func formatSize(bytes int64) string {
 	switch {
 	case bytes >= 10<<30:
 		return fmt.Sprintf("%d GB", bytes>>30)
@@ -131,7 +131,7 @@ func size(bytes int64) string {
 	return fmt.Sprintf("%d kB", bytes>>10)
 }
 
-// printable escapes control characters and the like. Names come from other machines, and a terminal would obey them.
+// printable escapes control characters. Names come from other machines, and a terminal would interpret such characters.
 func printable(text string) string {
 	if strings.IndexFunc(text, unprintable) < 0 {
 		return text

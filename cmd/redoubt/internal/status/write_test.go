@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-func member(name string, heard bool, err error) Member {
-	return Member{Name: name, Role: "voter", Address: "10.0.0.1:6379", Heard: heard, Err: err, Applied: 90,
-		Version: "0.1.0", Up: 19 * time.Minute, Sync: 412 * time.Microsecond, Clients: 13, Memory: 92 << 20, Disk: 13 << 20}
+func member(name string, responded bool, err error) Member {
+	return Member{Name: name, Role: "voter", Address: "10.0.0.1:6379", Reachable: responded, Err: err, Applied: 90,
+		Version: "0.1.0", Uptime: 19 * time.Minute, SyncTime: 412 * time.Microsecond, Clients: 13, Memory: 92 << 20, Disk: 13 << 20}
 }
 
-func TestVerdict(t *testing.T) {
+func TestSummary(t *testing.T) {
 	gone := errors.New("connection refused")
 	leads := member("a", true, nil)
-	leads.Leads = true
+	leads.IsLeader = true
 	learner := member("l", false, gone)
 	learner.Role = "learner"
 	for name, c := range map[string]struct {
@@ -31,7 +31,7 @@ func TestVerdict(t *testing.T) {
 		"alone":                    {[]Member{leads}, "The group is one node", true},
 		"a learner does not count": {[]Member{leads, member("b", true, nil), member("c", true, nil), learner}, "3 of 3 voters", true},
 	} {
-		says, works := (&Group{Members: c.members}).Verdict()
+		says, works := (&Group{Members: c.members}).Summary()
 		if !strings.Contains(says, c.says) || works != c.works {
 			t.Errorf("%s: %q, %t; want %q, %t", name, says, works, c.says, c.works)
 		}
@@ -40,8 +40,8 @@ func TestVerdict(t *testing.T) {
 
 func TestWrite(t *testing.T) {
 	leads := member("ams-1", true, nil)
-	leads.Leads, leads.Applied = true, 100
-	g := &Group{Asked: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []Alarm{{"NOSPACE", "ams-2", "why"}},
+	leads.IsLeader, leads.Applied = true, 100
+	g := &Group{Source: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []Alarm{{"NOSPACE", "ams-2", "why"}},
 		Members: []Member{leads, member("red\x1b[31m", true, nil), member("ams-3", false, errors.New("connection refused"))}}
 	var b strings.Builder
 	if err := g.Write(&b); err != nil {

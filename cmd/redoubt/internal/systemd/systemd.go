@@ -1,4 +1,4 @@
-// Package systemd tells the service manager how far the server is, as sd_notify(3) describes: units of Type=notify wait for it.
+// Package systemd reports the server's state to the service manager, as sd_notify(3) describes. Units of Type=notify wait for it.
 package systemd
 
 import (
@@ -9,58 +9,58 @@ import (
 )
 
 const (
-	// A start may take any time as long as the process shows life: it asks the manager for another respite before the last one is over.
-	respite = 30 * time.Second
-	every   = 10 * time.Second
+	// Startup may take any time: the process asks the manager to extend the timeout before the previous extension runs out.
+	timeoutExtension = 30 * time.Second
+	extendInterval   = 10 * time.Second
 )
 
-// Manager sends news to the service manager. The nil Manager sends none.
+// Manager sends notifications to the service manager. A nil Manager sends none.
 type Manager struct{ address *net.UnixAddr }
 
-// New takes the value of NOTIFY_SOCKET, which is empty where no manager asks.
+// New takes the value of NOTIFY_SOCKET. It returns nil if that is empty.
 func New(socket string) *Manager {
 	if socket == "" {
 		return nil
 	}
-	return &Manager{&net.UnixAddr{Name: socket, Net: "unixgram"}} // Go, too, writes @ for the zero of an abstract name
+	return &Manager{&net.UnixAddr{Name: socket, Net: "unixgram"}} // Go also writes @ for the leading zero byte of an abstract name
 }
 
-// Starting keeps the service manager from giving up on the start, and shows it the status. Both end when done is called.
+// Starting reports a status and keeps extending the startup timeout, until done is called.
 func (m *Manager) Starting(status string) (done func()) {
 	if m == nil {
 		return func() {}
 	}
-	news := []string{"STATUS=" + status, fmt.Sprint("EXTEND_TIMEOUT_USEC=", respite.Microseconds())}
-	m.tell(news...)
-	ticker, end, ended := time.NewTicker(every), make(chan struct{}), make(chan struct{})
+	fields := []string{"STATUS=" + status, fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeoutExtension.Microseconds())}
+	m.notify(fields...)
+	ticker, stop, stopped := time.NewTicker(extendInterval), make(chan struct{}), make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(stopped)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-ticker.C:
-				m.tell(news...)
-			case <-end:
+				m.notify(fields...)
+			case <-stop:
 				return
 			}
 		}
 	}()
 	return func() {
-		close(end)
-		<-ended
+		close(stop)
+		<-stopped
 	}
 }
 
-// Ready ends the start.
-func (m *Manager) Ready() { m.tell("READY=1", "STATUS=Ready to accept connections") }
+// Ready reports that startup is complete.
+func (m *Manager) Ready() { m.notify("READY=1", "STATUS=Ready to accept connections") }
 
-// Stopping says that the process ends because it was asked to.
+// Stopping reports that a requested shutdown has begun.
 func (m *Manager) Stopping() {
-	m.tell("STOPPING=1", "STATUS=Ending", fmt.Sprint("EXTEND_TIMEOUT_USEC=", respite.Microseconds()))
+	m.notify("STOPPING=1", "STATUS=Ending", fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeoutExtension.Microseconds()))
 }
 
-// tell sends news. It ignores errors, since nothing depends on a manager that does not listen.
-func (m *Manager) tell(news ...string) {
+// notify sends one notification. It ignores errors, since nothing depends on a manager that does not listen.
+func (m *Manager) notify(fields ...string) {
 	if m == nil {
 		return
 	}
@@ -70,5 +70,5 @@ func (m *Manager) tell(news ...string) {
 	}
 	defer conn.Close()
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
-	_, _ = conn.Write([]byte(strings.Join(news, "\n")))
+	_, _ = conn.Write([]byte(strings.Join(fields, "\n")))
 }

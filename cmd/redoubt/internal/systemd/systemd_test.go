@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestNews: the manager gets what sd_notify(3) describes, in order, at a path and at an abstract name.
-func TestNews(t *testing.T) {
+// TestNotifications: the manager gets what sd_notify(3) describes, in order, at a path and at an abstract name.
+func TestNotifications(t *testing.T) {
 	names := []string{filepath.Join(t.TempDir(), "notify")}
 	if runtime.GOOS == "linux" {
 		names = append(names, "@"+names[0])
@@ -39,8 +39,8 @@ func TestNews(t *testing.T) {
 	}
 }
 
-// TestNobody: there is nothing to do without a manager, nor for one that has gone.
-func TestNobody(t *testing.T) {
+// TestWithoutManager: there is nothing to do without a manager, nor for one that has gone.
+func TestWithoutManager(t *testing.T) {
 	for _, socket := range []string{"", filepath.Join(t.TempDir(), "gone")} {
 		m := New(socket)
 		m.Starting("Loading")()

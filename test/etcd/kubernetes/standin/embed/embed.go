@@ -1,7 +1,6 @@
-// Package embed takes the place of the package by which Kubernetes' tests start an etcd. It has the names that those tests use, and starts
-// the program that the variable REDOUBT names.
+// Package embed replaces the package with which Kubernetes' tests start an etcd. It has the names that those tests use, and starts the program named by the variable REDOUBT.
 //
-// StartEtcd starts one goroutine, which ends with the process.
+// StartEtcd starts one goroutine, which exits with the process.
 package embed
 
 import (
@@ -49,7 +48,7 @@ type Etcd struct {
 
 	url     string
 	process *os.Process
-	ended   chan error // closed when the process has ended
+	ended   chan error // closed when the process has exited
 }
 
 // StartEtcd starts a node, and returns when it serves.
@@ -95,16 +94,16 @@ func (e *Etcd) healthy() bool {
 	return r.StatusCode == http.StatusOK
 }
 
-// Close kills the node, and waits for its end.
+// Close kills the node, and waits for it to exit.
 func (e *Etcd) Close() {
-	_ = e.process.Kill() // it may have ended already
+	_ = e.process.Kill() // it may have exited already
 	<-e.ended
 }
 
 // Stop is Close.
 func (e *Etcd) Stop() { e.Close() }
 
-// Err delivers an error if the node ends by itself.
+// Err delivers an error if the node exits by itself.
 func (e *Etcd) Err() <-chan error { return e.ended }
 
 // ReadyNotify returns a closed channel.
@@ -114,7 +113,7 @@ func (*Etcd) ReadyNotify() <-chan struct{} {
 	return ready
 }
 
-// Cluster returns the node, which is alone.
+// Cluster returns the node, which is the only member.
 func (e *Etcd) Cluster() *Etcd { return e }
 
 // ClientURLs returns where the node serves etcd's clients.

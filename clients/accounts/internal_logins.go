@@ -1,0 +1,92 @@
+package accounts
+
+import (
+	"crypto/rand"
+	"crypto/subtle"
+	"encoding/hex"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// Members query each other on their client ports, as an internal user that may do nothing else. Its password is a key in the state, which only members have. So they keep working when the default user is disabled or has another password. A node that joins has no state yet, and logs in with masteruser and masterauth.
+
+// Names of the server's internal logins. No client's user can have them.
+const (
+	MembersUser = " members"
+	ConsoleUser = " console"
+	ConsoleAs   = " console as " // precedes the name of a user who has logged in at the web console
+)
+
+const keyBytes = 32
+
+func newMembers(c *acl.Commands) *Account {
+	return newInternal(c, "(members)", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname")
+}
+
+// newInternal returns an account that may run only some commands.
+func newInternal(c *acl.Commands, name string, rules ...string) *Account {
+	u := &acl.User{Name: name, Selectors: []acl.Selector{{Commands: append([]string{"-@all"}, rules...)}}}
+	a := &Account{Name: u.Name}
+	a.rights.Store(c.Rights(u))
+	a.user.Store(u)
+	return a
+}
+
+func randomKey() string {
+	key := make([]byte, keyBytes)
+	rand.Read(key) // never fails
+	return hex.EncodeToString(key)
+}
+
+// InternalLogin returns the account for one of the server's own logins: another member or shard, or the web console. It returns nil for any other login.
+func (u *Users) InternalLogin(user string, key []byte) *Account {
+	want, a := "", (*Account)(nil)
+	switch user {
+	case MembersUser:
+		want, a = u.MembersKey(), u.members
+	case keyspace.ShardsUser:
+		want, a = u.ShardsKey(), u.Shards
+	case ConsoleUser:
+		want, a = u.ConsoleKey, u.console
+	default:
+		if name, ok := strings.CutPrefix(user, ConsoleAs); ok {
+			want, a = u.ConsoleKey, u.Find(name)
+		}
+	}
+	if want == "" || subtle.ConstantTimeCompare(key, []byte(want)) != 1 {
+		return nil
+	}
+	return a
+}
+
+// MembersKey returns the password of members, or "" while they have none.
+func (u *Users) MembersKey() string { return u.internalLine(MembersUser) }
+
+// ShardsKey returns the password with which shards log in to each other, or "" if the group has never been a shard.
+func (u *Users) ShardsKey() string { return u.internalLine(keyspace.ShardsUser) }
+
+// Review is called once a second. It imports the users that could not be imported at startup, because not all members supported users. If makesKey is set, it also creates the members' key if there is none. The work blocks, so Review starts it with run.
+func (u *Users) Review(makesKey bool, run func(func())) {
+	makesKey = makesKey && u.MembersKey() == ""
+	if !u.Supported() || u.startup.Load() == nil && !makesKey || !u.reviewing.CompareAndSwap(false, true) {
+		return
+	}
+	run(func() {
+		defer u.reviewing.Store(false)
+		err := u.ImportIntoGroup()
+		if err == nil && makesKey {
+			key := randomKey()
+			err = u.Change(func(now State) ([]keyspace.User, error) {
+				if now.space.UserLine(MembersUser) != "" {
+					return nil, nil
+				}
+				return []keyspace.User{{Name: MembersUser, Line: key}}, nil
+			})
+		}
+		if err != nil {
+			u.Log.Warn("The group's users are not committed yet; this node will retry", "err", err)
+		}
+	})
+}

@@ -1,0 +1,75 @@
+package clients
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// clientName returns the name that is recorded with the changes of a session: the client's own name, else the name of its user if that is not the default
+// user, else the client's host. Any goroutine may call it.
+func (s *Session) clientName() string {
+	if name := s.info.name.Load(); name != nil && *name != "" {
+		return keyspace.ClientName(*name)
+	}
+	if user := s.info.user.Load(); user != nil && *user != acl.Default {
+		return keyspace.ClientName(*user)
+	}
+	return s.info.host
+}
+
+// hostOf returns an address without its port, as the name of a client.
+func hostOf(address string) string {
+	host := address
+	if port := strings.LastIndexByte(host, ':'); port >= 0 {
+		host = host[:port]
+	}
+	return keyspace.ClientName(strings.Trim(host, "[]"))
+}
+
+// attribute appends the client's name to the stage, for the request that is staged next, unless the previous request came from a client with the same name. The name for the first request of a stage is left to attributeFirst, because it depends on the batch that the stage goes to.
+func (l *loop) attribute(s *Session) {
+	if !l.svc.writer.LogsClientNames() {
+		return
+	}
+	st, name := &l.stage, s.clientName()
+	if name == st.client {
+		return
+	}
+	if st.client != "" {
+		st.body = sm.AppendClient(st.body, name)
+	}
+	st.client, st.names = name, append(st.names, clientRun{len(st.ops), name})
+}
+
+// clientRun names the client that sent the staged ops from index first on.
+type clientRun struct {
+	first  int
+	client string
+}
+
+// clientOf returns the name of the client that sent a staged op, or "".
+func (st *stage) clientOf(op int) string {
+	for _, n := range slices.Backward(st.names) {
+		if n.first <= op {
+			return n.client
+		}
+	}
+	return ""
+}
+
+// attributeFirst appends a client's name to a batch, for the first request among the staged ops [from, to), and returns the batch's body.
+func (st *stage) attributeFirst(batch *replica.Batch[*sm.Local], from, to int) []byte {
+	for i := from; i < to; i++ {
+		if st.ops[i].Kind == sm.OpRequest {
+			body := batch.Local.SwitchClient(batch.Body, st.clientOf(i))
+			batch.Local.SetClient(st.clientOf(to - 1))
+			return body
+		}
+	}
+	return batch.Body
+}

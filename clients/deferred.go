@@ -1,0 +1,59 @@
+package clients
+
+import "github.com/redoubt-db/redoubt/resp"
+
+// deferredCommand is the command whose reply a session waits for. It is added to the statistics when the reply arrives.
+type deferredCommand struct {
+	entry *entry
+	args  [][]byte
+	start int64 // monotonic nanoseconds
+	bytes int   // approximate memory of args
+}
+
+func newDeferredCommand(e *entry, args [][]byte, start int64) deferredCommand {
+	return deferredCommand{e, args, start, argumentBytes(args)}
+}
+
+func (s *Session) recordDeferred(v resp.Value) {
+	if c := s.deferredCmd; c.entry != nil {
+		s.svc.recordCommand(s, c.entry, c.args, s.svc.mono()-c.start, v.IsError())
+	}
+	s.deferredCmd = deferredCommand{}
+}
+
+// RunOnPool runs work on the pool instead of the loop. Its result is the command's reply.
+func (s *Session) RunOnPool(work func() resp.Value) resp.Value {
+	return s.runDeferred(s.svc.pool.Run, work)
+}
+
+// runDeferred is like RunOnPool, but calls run to start the work. run must not block.
+func (s *Session) runDeferred(run func(func()), work func() resp.Value) resp.Value {
+	s.suspend()
+	run(func() {
+		v, panicked := s.callRecovering(work)
+		s.answer(v)
+		if panicked {
+			s.loop.post(s.closeAfterReplies)
+		}
+	})
+	return resp.None
+}
+
+// answer sends the reply for which the session waits. Any goroutine may call it.
+func (s *Session) answer(v resp.Value) {
+	s.loop.post(func() {
+		s.finish(v)
+		s.loop.markDirty(s)
+	})
+}
+
+// Suspend stops the session until finish is called, which any goroutine may do once. finish calls its argument on the session's loop, and the result is the command's reply. The handler that calls Suspend returns resp.None.
+func (s *Session) Suspend() (finish func(then func() resp.Value)) {
+	s.suspend()
+	return func(then func() resp.Value) {
+		s.loop.post(func() {
+			s.finish(then())
+			s.loop.markDirty(s)
+		})
+	}
+}

@@ -1,0 +1,134 @@
+package clients
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/talk"
+)
+
+// TestSenderWaits: a client's input is not read faster than it is run, as long as the client reads its replies.
+func TestSenderWaits(t *testing.T) {
+	const sets, large = 1000, 64 << 10
+	n := startNode(t)
+	c, w := n.dial(t), n.wire(t)
+	w.Send("CLIENT", "ID")
+	r, err := w.Read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Want("CLIENT PAUSE 20000 WRITE", "OK")
+	var sent atomic.Bool
+	go func() {
+		value := strings.Repeat("x", large)
+		for range sets {
+			w.Append("SET", "a", value)
+			if w.Flush() != nil {
+				return
+			}
+		}
+		sent.Store(true)
+	}()
+	pattern := regexp.MustCompile(` qbuf=(\d+) `)
+	largest, same := 0, 0
+	for end := time.Now().Add(talk.Timeout); same < 300 && !sent.Load() && time.Now().Before(end); same++ {
+		found := pattern.FindStringSubmatch(c.Run(fmt.Sprint("CLIENT LIST ID ", r.Int)))
+		if found == nil {
+			t.Fatal("the client is gone")
+		}
+		if n, _ := strconv.Atoi(found[1]); n > largest {
+			largest, same = n, 0
+		}
+	}
+	if largest < readAheadMax || largest > readAheadMax+4*large {
+		t.Errorf("%d bytes were taken of a client whose commands wait, want %d", largest, readAheadMax)
+	}
+	c.Want("CLIENT UNPAUSE", "OK")
+	for range sets {
+		w.Want("+ OK")
+	}
+}
+
+// TestSlowReadsDoNotStarveOthers: a pipeline of individually short reads does not monopolize the event loop.
+func TestSlowReadsDoNotStarveOthers(t *testing.T) {
+	const repliesMin = 20 // a monopolized loop answers the other client once or twice, however many reads there are
+	reads := 5000
+	if testing.Short() { // with the race detector each takes fifty times as long
+		reads = 200
+	}
+	n := startNode(t, "--io-threads", "1")
+	c, w := n.dial(t), n.wire(t)
+	c.Want("SET bits "+strings.Repeat("x", 2_000_000), "OK") // no gap: zeros that were never written are counted faster
+	for range reads {
+		w.Append("BITCOUNT", "bits")
+	}
+	w.Send("PING")
+	var done atomic.Bool
+	go func() {
+		for range reads {
+			w.Want(": 8000000")
+		}
+		w.Want("+ PONG")
+		done.Store(true)
+	}()
+	replies := 0
+	for ; !done.Load(); replies++ {
+		c.Want("PING", "PONG")
+	}
+	if replies < repliesMin {
+		t.Errorf("another client was answered %d times meanwhile, want %d", replies, repliesMin)
+	}
+}
+
+// TestWindowOfNewCommands: a session that had thousands of short commands in flight resets its window for a command that it has not sent before.
+func TestWindowOfNewCommands(t *testing.T) {
+	const set, copies = 1, 2
+	var w window
+	for range 20 {
+		w.isFull(pendingMax, set)
+		w.tryReopen(0, 1000)
+	}
+	if w.isFull(pendingMax-1, set) {
+		t.Errorf("%d short commands are too many", pendingMax)
+	}
+	if w.tryReopen(0, 1000); !w.isFull(windowInitial, copies) || w.isFull(windowInitial-1, copies) || !w.isFull(windowInitial, copies) {
+		t.Errorf("a session that never sent such a command may have %d of them under way", w.size)
+	}
+}
+
+// TestMessagesAreSentIncrementally: the messages of a batch are not all encoded for thousands of subscribers before the first is sent.
+func TestMessagesAreSentIncrementally(t *testing.T) {
+	const messages, large = 100, 100_000
+	n := startNode(t, "--io-threads", "1")
+	w := n.wire(t)
+	w.Send("SUBSCRIBE", "a")
+	w.Expect("* subscribe a 1")
+	list := make([]keyspace.Message, messages)
+	for i := range list {
+		list[i] = keyspace.Message{Channel: []byte("a"), Payload: []byte(strings.Repeat("x", large))}
+	}
+	waits := make(chan int)
+	l := n.loops[0]
+	l.post(func() {
+		l.deliverMessages(list)
+		largest := 0
+		for _, s := range l.sessions {
+			largest = max(largest, len(s.out))
+		}
+		waits <- largest
+	})
+	if largest := <-waits; largest > messageBytesMax+2*large {
+		t.Errorf("%d bytes of messages were made before any was sent, want %d", largest, messageBytesMax)
+	}
+	for range messages {
+		if r, err := w.Read(); err != nil || len(r.Elems) != 3 || len(r.Elems[2].Text) != large {
+			t.Fatal(len(r.Elems), err)
+		}
+	}
+}

@@ -1,0 +1,208 @@
+package clients
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+var (
+	noAuth       = resp.Error("NOAUTH Authentication required.")
+	errKeyDenied = command.ErrorReply(command.ErrKeyDenied)
+)
+
+// usesOnStack is the number of keys and channels of a command that are checked without an allocation.
+const usesOnStack = 8
+
+// checkACL returns an error reply if the session's user may not run a command, and None otherwise. It is not called for users that may do everything.
+func (s *Session) checkACL(rights *acl.Rights, e *entry, args [][]byte) resp.Value {
+	if e.Flags&command.NoAuth != 0 {
+		return resp.None
+	}
+	if s.sharding.forwardedHere && (e.name == "multi" || e.name == "unwatch") { // the forwarding node adds these, and relies on their effect
+		return resp.None
+	}
+	if !s.authenticated {
+		if !s.svc.users.NeedsNoPassword() {
+			return noAuth
+		}
+		s.logOut() // the default user needs no password any more
+		if rights = s.rights(); rights == nil {
+			return resp.None
+		}
+	}
+	v, object := s.checkRights(rights, e, args)
+	if v.Missing == acl.EveryKeyPermission && s.multi != nil && !runsInMulti(e) {
+		return resp.None // as in Redis, the error comes when the command runs
+	}
+	if v.Missing == acl.DatabasePermission && s.multi != nil && !runsInMulti(e) && e.name != "select" &&
+		slices.ContainsFunc(s.multi.ops, func(q queuedCommand) bool { return q.entry.name == "select" }) {
+		return resp.None // it will run in another database, and EXEC checks it there
+	}
+	switch v.Missing {
+	case acl.Nothing:
+		return resp.None
+	case acl.EveryKeyPermission:
+		return resp.Error(string(command.SortDenied(args, v.At)))
+	}
+	s.noteDenial(v.Missing, object)
+	switch v.Missing {
+	case acl.KeyPermission:
+		return errKeyDenied
+	case acl.DatabasePermission:
+		return resp.Error("NOPERM No permissions to access database")
+	case acl.ChannelPermission:
+		return resp.Error("NOPERM this user has no permissions to access one of the channels used as arguments")
+	}
+	return resp.Error("NOPERM this user has no permissions to run the '" + object + "' command")
+}
+
+// checkRights checks whether rights allow a command. It also checks the command that AT runs. object is the
+// command, key or channel that is not allowed.
+func (s *Session) checkRights(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
+	var buf [usesOnStack]acl.Use
+	uses := e.Uses(buf[:0], args)
+	if e.name == "lease|revoke" && !s.svc.supportsRevokeAs() {
+		return s.checkLeaseRights(rights, e, args)
+	}
+	v = rights.JudgeIn(s.info.db.Load(), e.id, args, uses)
+	switch {
+	case v.Missing == acl.Nothing && e.name == "at" && len(args) > 2:
+		if inner, _ := s.svc.lookup(s.svc.commandOf(args[2]), args[2:]); inner != nil && inner.name != "at" {
+			return s.checkRights(rights, inner.form(args[2:]), args[2:])
+		}
+	case v.Missing == acl.CommandPermission, v.Missing == acl.DatabasePermission:
+		return v, e.name
+	case v.Missing != acl.Nothing:
+		object = string(args[v.At])
+	}
+	return v, object
+}
+
+// checkLeaseRights is checkRights with the keys that a lease has now, if the command deletes or lists them. Other clients may attach keys before the command runs, so normally the command checks them itself.
+func (s *Session) checkLeaseRights(rights *acl.Rights, e *entry, args [][]byte) (v acl.Verdict, object string) {
+	need := acl.ReadKey
+	switch {
+	case e.name == "lease|revoke":
+		need = acl.WriteKey
+	case e.name != "lease|ttl" || len(args) != 4:
+		return s.checkRights(rights, e, args)
+	}
+	var uses []acl.Use
+	id, ok := argv.Uint(args[2])
+	if open := s.svc.machine.RLock(); open && ok {
+		view := s.svc.machine.View(s.db, s.svc.clock.Estimate(), true)
+		args = slices.Clip(args)
+		for _, k := range view.LeaseKeys(id) {
+			uses = append(uses, acl.Use{At: len(args), For: need})
+			args = append(args, bytes.Clone(k.Key))
+		}
+	}
+	s.svc.machine.RUnlock()
+	if v = rights.Judge(e.id, args, uses); v.Missing == acl.KeyPermission {
+		return v, string(args[v.At])
+	}
+	return v, e.name
+}
+
+// supportsRevokeAs reports whether all members know command.RevokeAs.
+func (svc *Service) supportsRevokeAs() bool {
+	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfWork)
+}
+
+// supportsLeaseAs reports whether all members know command.LeaseAs. A shard has no leases.
+func (svc *Service) supportsLeaseAs() bool {
+	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4) && svc.machine.Slots() == nil
+}
+
+// stillAllowed checks the permissions for a queued command again when EXEC runs it. It returns None if the command is still allowed.
+func (s *Session) stillAllowed(q queuedCommand) resp.Value {
+	rights := s.rights()
+	if rights == nil || q.entry.Flags&command.NoAuth != 0 {
+		return resp.None
+	}
+	v, object := s.checkRights(rights, q.entry, q.args)
+	if v.Missing == acl.EveryKeyPermission {
+		return resp.Error(string(command.SortDenied(q.args, v.At)))
+	}
+	reason := map[acl.Missing]string{
+		acl.CommandPermission:  "no permission to execute the command or subcommand",
+		acl.KeyPermission:      "no permission to touch the specified keys",
+		acl.ChannelPermission:  "no permission to access one of the channels used as arguments",
+		acl.DatabasePermission: "no permission to access the database",
+	}[v.Missing]
+	if reason == "" {
+		return resp.None
+	}
+	s.noteDenial(v.Missing, object)
+	return resp.Error("NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no longer allowed for the following reason: " + reason)
+}
+
+// mayReadAll reports whether the session's user may run a command and read every key that matches a pattern. True is certain. False may be wrong for
+// complex patterns: see acl.Rights.ReadsAll.
+func (s *Session) mayReadAll(e *entry, args [][]byte, pattern []byte) bool {
+	rights := s.rights()
+	return rights == nil || rights.ReadsAll(e.id, args, pattern)
+}
+
+// asUser returns the arguments of a command as they are proposed. If the command runs a script and its user has limited rights, they begin with the
+// user's name, since every replica checks the commands that the script calls. The same goes for the keys of a lease that it uses.
+func (s *Session) asUser(e *entry, args [][]byte) [][]byte {
+	switch {
+	case s.rights() == nil:
+		return args
+	case e.name == "lease|revoke" && s.svc.supportsRevokeAs():
+		return [][]byte{[]byte(command.RevokeAs), []byte(s.user().Name), args[2]}
+	case e.Leases != nil && len(e.Leases(args)) > 0 && s.svc.supportsLeaseAs():
+		return append([][]byte{[]byte(command.LeaseAs), []byte(s.user().Name)}, args...)
+	case e.ACL&acl.Scripting == 0 || e.Keys.None():
+		return args
+	}
+	return append([][]byte{[]byte(command.RunAs), []byte(s.user().Name)}, args...)
+}
+
+// denialReason returns the reason that ACL LOG gives for a missing permission.
+func denialReason(m acl.Missing) string {
+	switch m {
+	case acl.KeyPermission:
+		return "key"
+	case acl.ChannelPermission:
+		return "channel"
+	case acl.DatabasePermission:
+		return "database"
+	}
+	return "command"
+}
+
+// noteDenial records for ACL LOG that a command of this session was refused.
+func (s *Session) noteDenial(m acl.Missing, object string) {
+	context := "toplevel"
+	if s.multi != nil || s.exec != nil {
+		context = "multi"
+	}
+	s.noteRefusal(denialReason(m), context, object, s.user().Name)
+}
+
+func (s *Session) noteRefusal(reason, context, object, user string) {
+	s.svc.aclLog.Record(diagnostics.Refusal{Reason: reason, Context: context, Object: argv.Clip([]byte(object), diagnostics.ArgumentMax), User: user,
+		At: time.Now(), Client: string((*Session)(nil).appendInfo(nil, s, nil))}, int(s.svc.conf.Int("acllog-max-len")))
+}
+
+// noteDenials records for ACL LOG what was denied to a command of this session while it ran.
+func (s *Session) noteDenials(by *command.Caller) {
+	for _, d := range by.Denials {
+		context := "toplevel"
+		if d.Script {
+			context = "lua"
+		}
+		s.noteRefusal(denialReason(d.Missing), context, d.Object, stringOr(s.info.user.Load(), acl.Default))
+	}
+	by.Denials = nil
+}

@@ -1,0 +1,144 @@
+// Package status queries the members of a group, and describes the group in a sentence and a table.
+package status
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/client"
+)
+
+// replyTimeout is how long a node may take to connect or to reply.
+const replyTimeout = 3 * time.Second
+
+// Group is the state of a group, as its members describe it.
+type Group struct {
+	Source   string // address of the node that listed the members
+	Members  []Member
+	Alarms   []Alarm
+	Term     string
+	Revision string
+}
+
+// Member is one node of a group. The fields up to Applied come from the node that was queried first. The others come from the member itself, and are empty if it did not reply.
+type Member struct {
+	ID        string
+	Name      string // the ID, if it has no name
+	Role      string // voter or learner
+	IsLeader  bool
+	Address   string
+	Reachable bool  // the node that was queried first has had contact with it recently
+	Applied   int64 // applied index
+
+	Err      error // why it did not answer this program
+	Version  string
+	Uptime   time.Duration
+	SyncTime time.Duration // how long its disk takes to sync the log
+	Clients  int64
+	Memory   int64 // bytes
+	Disk     int64 // bytes
+}
+
+// Alarm is a raised alarm. Node is the name of the affected member, as shown in the table.
+type Alarm struct{ Name, Node, Reason string }
+
+// ErrJoining is returned if the node that was asked belongs to no group yet.
+var ErrJoining = errors.New("the node is still joining its group, and knows no members yet: its log says what it waits for")
+
+// errReplaced is the error of a member whose directory was wiped. The new node at its address has no vote.
+var errReplaced = errors.New("another node answers at its address")
+
+// Query asks one node for the members of its group, and then each member for its state. A member that does not reply is not an error.
+func Query(from client.Remote) (*Group, error) {
+	c, err := client.Dial(from, replyTimeout)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	g := &Group{Source: from.Address}
+	if err := g.query(c); err != nil {
+		return nil, err
+	}
+	var wg sync.WaitGroup
+	for i := range g.Members {
+		m := &g.Members[i]
+		wg.Go(func() {
+			to := from
+			to.Address = m.Address
+			m.Err = m.query(to)
+		})
+	}
+	wg.Wait()
+	return g, nil
+}
+
+// query fills in what one node knows about its group.
+func (g *Group) query(c *client.Conn) error {
+	info, err := c.Do(replyTimeout, "RAFT", "INFO")
+	if refusal := client.Refusal(""); errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") {
+		return ErrJoining
+	}
+	if err != nil {
+		return err
+	}
+	g.Term = info.Pairs()["term"]
+	revisions, err := c.Do(replyTimeout, "INFO", "revisions")
+	if err != nil {
+		return err
+	}
+	g.Revision = client.InfoFields(revisions.Text)["revision_current"]
+	members, err := c.Do(replyTimeout, "RAFT", "MEMBERS")
+	if err != nil {
+		return err
+	}
+	for _, r := range members.List {
+		f := r.Pairs()
+		m := Member{ID: f["node"], Name: cmp.Or(f["name"], f["node"]), Role: f["role"], IsLeader: f["leader"] == "1", Address: f["client"], Reachable: f["heard-ms"] != "-1",
+			Applied: client.Number(f["applied"]), SyncTime: time.Duration(client.Number(f["disk-us"])) * time.Microsecond}
+		g.Members = append(g.Members, m)
+	}
+	if len(g.Members) == 0 {
+		return ErrJoining
+	}
+	slices.SortFunc(g.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	alarms, err := c.Do(replyTimeout, "RAFT", "ALARM", "LIST")
+	for _, r := range alarms.List {
+		f := r.Pairs()
+		a := Alarm{f["alarm"], cmp.Or(f["member"], f["node"]), f["reason"]}
+		if i := slices.IndexFunc(g.Members, func(m Member) bool { return m.ID == f["node"] }); i >= 0 {
+			a.Node = g.Members[i].Name
+		}
+		g.Alarms = append(g.Alarms, a)
+	}
+	return err
+}
+
+// query fills in what a member reports about itself.
+func (m *Member) query(to client.Remote) error {
+	c, err := client.Dial(to, replyTimeout)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	raftInfo, err := c.Do(replyTimeout, "RAFT", "INFO")
+	if err != nil {
+		return err
+	}
+	if raftInfo.Pairs()["node"] != m.ID {
+		return errReplaced
+	}
+	r, err := c.Do(replyTimeout, "INFO", "all")
+	if err != nil {
+		return err
+	}
+	f := client.InfoFields(r.Text)
+	m.Version = f["redoubt_version"]
+	m.Uptime = time.Duration(client.Number(f["uptime_in_seconds"])) * time.Second
+	m.Clients, m.Memory, m.Disk = client.Number(f["connected_clients"]), client.Number(f["used_memory"]), client.Number(f["disk_bytes"])
+	m.Applied = max(m.Applied, client.Number(f["applied_index"]))
+	return nil
+}

@@ -1,0 +1,86 @@
+package command
+
+import (
+	"errors"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/script"
+)
+
+// RunsInBackground reports whether the command may run on a scratch store. A scratch store has the keys of all databases, but no history and no leases, and its result cannot change scripts or functions.
+func (s *Spec) RunsInBackground() bool {
+	switch s.Group {
+	case "scripting":
+		return s.Keys.NumKeysAt > 0
+	case "redoubt": // scripts under their internal names
+		return s.Keys.NumKeysAt > 0 && s.Flags&AllowInMulti != 0
+	}
+	return true
+}
+
+// BeginOnScratch must be called before each command on a scratch store. It panics with mvcc.ErrNeedsRealStore if the command cannot run there.
+func (s *Spec) BeginOnScratch(f *keyspace.ScratchSpace) {
+	if !s.RunsInBackground() {
+		panic(mvcc.ErrNeedsRealStore)
+	}
+	f.NextCommand()
+}
+
+// legacyAccessSteps is the extra cost that a script was charged for each command that could not run on a scratch store, from keyspace.SemanticsOfScriptCosts until keyspace.SemanticsOfRelease4.
+const legacyAccessSteps = 120
+
+// hasLegacyAccessCost reports whether the command was charged legacyAccessSteps.
+func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
+	if s.Group != "generic" && s.Group != "server" {
+		return !s.RunsInBackground()
+	}
+	switch s.Name {
+	case "RESTORE":
+		for i := 4; i < len(argv); i++ {
+			if args(argv).Is(i, "IDLETIME") || args(argv).Is(i, "FREQ") {
+				return true
+			}
+		}
+		return false
+	case "COPY", "SORT", "SORT_RO", "DEL", "UNLINK", "EXISTS", "TYPE", "RENAME", "RENAMENX", "MOVE", "DUMP",
+		"EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT", "PERSIST", "TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME":
+		return false
+	}
+	return true
+}
+
+// applyRequestLimits gives a run the limits of its scratch store or bounded attempt, and reports whether a bounded attempt has lowered its step limit.
+func (e *scriptRunner) applyRequestLimits(r *script.Run) bool {
+	if e.Tx == nil {
+		e.scratch = e.View.Scratch()
+	} else {
+		e.scratch = e.Tx.Scratch()
+	}
+	if e.scratch != nil {
+		r.Limits = script.Limits(e.scratch.RunLimits())
+	}
+	if e.Tx == nil {
+		return false
+	}
+	steps := e.Tx.AttemptSteps()
+	if steps == 0 || steps >= r.Limits.Steps {
+		return false
+	}
+	r.Limits.Steps = steps
+	return true
+}
+
+// failsAttempt reports whether the script of a bounded attempt, which has returned err, will run again.
+func (e *scriptRunner) failsAttempt(err error) bool {
+	if err != nil {
+		var limit *script.LimitError
+		if errors.As(err, &limit) && limit.Resource == script.Steps {
+			e.Tx.FailAttempt()
+		}
+	}
+	return e.Tx.AttemptTooLarge()
+}
+
+// IsKilled reports whether err means that SCRIPT KILL or FUNCTION KILL aborted the command.
+func IsKilled(err error) bool { return err == error(errScriptKilled) }

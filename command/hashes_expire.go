@@ -1,0 +1,29 @@
+package command
+
+import "github.com/redoubt-db/redoubt/resp"
+
+// ExpireFields names the internal command "max key [key ...]". It deletes at most max expired fields from hashes in the request's database.
+const ExpireFields = " EXPIRE-FIELDS"
+
+// fieldExpiryCommands declares the command that the leader proposes when hash fields have expired.
+func fieldExpiryCommands() []Spec {
+	return []Spec{
+		{Name: ExpireFields, Syntax: "max key [key ...]", Summary: "End fields past their deadlines.", Since: "redoubt",
+			Group: "redoubt", Complexity: "O(N) with N being max.",
+			Arity: AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Internal, Write: expireFields},
+	}
+}
+
+func expireFields(c *WriteCall) (resp.Value, error) {
+	remaining, err := c.Int(1)
+	if err != nil {
+		return resp.None, err
+	}
+	for _, key := range c.From(2) {
+		if remaining <= 0 {
+			break
+		}
+		remaining -= int64(c.Tx.DeleteExpiredFields(key, int(remaining)))
+	}
+	return resp.OK(), nil
+}

@@ -1,0 +1,41 @@
+package command
+
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/script"
+)
+
+// A script can declare the flag no-writes in its first line, and a function when it is registered. Spec.RunNoWrites answers such a call on any node, without a log entry. The exception is EVAL with a new text, which has to be stored for EVALSHA.
+
+// MayDeclareNoWrites is a very cheap test of whether DeclaresNoWrites has to be called for an EVAL, EVALSHA or FCALL.
+func (s *Scripting) MayDeclareNoWrites(spec *Spec, argv [][]byte) bool {
+	if spec.Name == "EVAL" {
+		return bytes.HasPrefix(argv[1], []byte("#!"))
+	}
+	return s.anyNoWrites.Load()
+}
+
+// DeclaresNoWrites reports whether the called script or function has the flag no-writes, and whether it is already stored in the state.
+func (s *Scripting) DeclaresNoWrites(spec *Spec, argv [][]byte, view *keyspace.View) (noWrites, stored bool) {
+	var h scriptHash
+	switch spec.Name {
+	case "FCALL":
+		_, f, err := s.function(string(argv[1]), view.Libraries(), view.ScriptLimits())
+		noWrites = err == nil && f.Flags&script.NoWrites != 0
+		return noWrites, noWrites
+	case "EVAL":
+		hash := h.compute(argv[1])
+		_, stored = view.Script(hash)
+		return s.hasNoWritesFlag(hash, string(argv[1]), view), stored
+	}
+	hash := h.normalize(argv[1])
+	text, stored := view.Script(hash)
+	return stored && s.hasNoWritesFlag(hash, text, view), stored
+}
+
+func (s *Scripting) hasNoWritesFlag(hash []byte, text string, view *keyspace.View) bool {
+	c, err := s.script(hash, text, view.ScriptLimits())
+	return err == nil && c.Flags&script.NoWrites != 0
+}

@@ -1,0 +1,81 @@
+package etcd
+
+import (
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+)
+
+// A ReadIndex request costs as much as several calls. So if many reads were waiting when the last request completed, the next request is delayed until the same number is waiting. The delay is at most twice the duration of the last request: short on an idle machine, and longer when the CPUs are busy.
+const (
+	batchReadsMin = 4  // fewer are not worth waiting for
+	batchReadsMax = 32 // more would save little
+	batchWaitMax  = 3 * time.Millisecond
+)
+
+// readBatcher lets linearizable reads share ReadIndex requests. One request is in flight at a time, and it serves only reads that began before it was sent.
+type readBatcher struct {
+	readIndex func(done func(error)) // replica.Replica.ReadIndex
+
+	mu          sync.Mutex
+	inFlight    bool
+	next        *readIndexRequest // not sent yet; nil if no read is waiting for it
+	targetReads int               // next is delayed until it has this many reads or the timer fires
+	timer       *time.Timer
+}
+
+type readIndexRequest struct {
+	reads int
+	done  chan struct{}
+	err   error
+}
+
+// join returns the request that will serve a read which begins now.
+func (r *readBatcher) join() *readIndexRequest {
+	r.mu.Lock()
+	defer r.unlockAndSend()
+	if r.next == nil {
+		r.next = &readIndexRequest{done: make(chan struct{})}
+	}
+	r.next.reads++
+	return r.next
+}
+
+// unlockAndSend releases mu, and sends the next request if it is due.
+func (r *readBatcher) unlockAndSend() {
+	q := r.next
+	if r.inFlight || q == nil || q.reads < r.targetReads {
+		r.mu.Unlock()
+		return
+	}
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	r.inFlight, r.next, r.targetReads, r.timer = true, nil, 0, nil
+	r.mu.Unlock()
+	sentAt := time.Now()
+	r.readIndex(func(err error) { r.complete(q, err, time.Since(sentAt)) })
+}
+
+func (r *readBatcher) complete(q *readIndexRequest, err error, took time.Duration) {
+	r.mu.Lock()
+	defer r.unlockAndSend()
+	if r.inFlight = false; err != nil {
+		q.err = rpctypes.ErrGRPCTimeout
+	}
+	close(q.done)
+	waiting := q.reads
+	if r.next != nil {
+		waiting += r.next.reads
+	}
+	if waiting >= batchReadsMin {
+		r.targetReads, r.timer = min(waiting, batchReadsMax), time.AfterFunc(min(2*took, batchWaitMax), r.stopWaiting)
+	}
+}
+
+func (r *readBatcher) stopWaiting() {
+	r.mu.Lock()
+	defer r.unlockAndSend()
+	r.targetReads = 0
+}

@@ -1,0 +1,57 @@
+package keyspace
+
+import "github.com/redoubt-db/redoubt/mvcc"
+
+// A bounded attempt is a request that runs in apply with low limits on its changes and steps. If it exceeds them, all members roll it back at the same point, and the proposing node then runs it on a scratch store.
+
+// BeginAttempt makes the request a bounded attempt. Its commands fail once it has made about that many changes, or has taken that many steps; 0 means any number of steps. AttemptTooLarge is then true, and the caller has to roll the request back.
+func (tx *Tx) BeginAttempt(changes, steps int64) {
+	tx.allowance.LimitAttempt(changes)
+	if steps > 0 {
+		tx.space.budget.attemptSteps = steps
+		tx.space.budget.limit = min(steps, tx.space.budget.limit)
+	}
+}
+
+// ExpectChanges fails a bounded attempt at once if n changes would exceed its limit.
+func (tx *Tx) ExpectChanges(n int) { tx.mv.Expect(n) }
+
+// expectPops is ExpectChanges for a pop, which is large even if its only change is the deletion of its key.
+func (tx *Tx) expectPops(n int) {
+	if tx.Since(SemanticsOfLongPops) {
+		tx.mv.Expect(n)
+	}
+}
+
+// AttemptSteps returns how many steps a script may take if the request is a bounded attempt, or 0.
+func (tx *Tx) AttemptSteps() int64 { return tx.space.budget.attemptSteps }
+
+// FailAttempt marks a bounded attempt as too large.
+func (tx *Tx) FailAttempt() { tx.space.budget.spent += tx.space.budget.attemptSteps + 1 }
+
+// AttemptTooLarge reports whether a bounded attempt has exceeded its limits.
+func (tx *Tx) AttemptTooLarge() bool {
+	b := &tx.space.budget
+	return tx.allowance.AttemptExceeded() || b.attemptSteps > 0 && b.spent > b.limit
+}
+
+// DiscardAttempt rolls back a bounded attempt, including its keymiss events and its lookup counts.
+func (tx *Tx) DiscardAttempt() {
+	tx.Rollback(Mark{messages: tx.messagesBefore, micros: tx.microsBefore})
+	tx.space.messages.truncate(tx.messagesBefore)
+	tx.lookups = Lookups{}
+}
+
+// StringLen returns the length of the string at a key, or 0. It does not count as a lookup.
+func (tx *Tx) StringLen(key []byte) int {
+	if it, ok := tx.mv.Lookup(tx.ks, key); ok && it.Type == mvcc.String {
+		return it.Len
+	}
+	return 0
+}
+
+// 1/attemptReplyDivisor is half of the share of a member's memory that a reply may take.
+const attemptReplyDivisor = 8
+
+// AttemptReplyBytes returns how many bytes of strings the reads of a bounded attempt may return.
+func (tx *Tx) AttemptReplyBytes() int64 { return tx.space.bounds.minMemberBytes / attemptReplyDivisor }

@@ -1,0 +1,241 @@
+package keyspace
+
+import (
+	"math/bits"
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// For each key, this node records when it was last accessed, and how often. mvcc provides 31 bits for that: 23 for seconds, and 8 for Redis' logarithmic counter. So both the LRU and the LFU order are available under any policy, and changing the policy loses nothing. The seconds wrap after 97 days: a key that is idle for longer looks more recent than it is.
+//
+// None of this is in the log or on disk, and no change in apply may depend on it. Reads are counted by the node that answers them. Writes are counted by every replica, using log time.
+const (
+	accessClockBits   = 23
+	lfuCounterBits    = 8
+	lfuCounterMax     = 1<<lfuCounterBits - 1
+	lfuCounterInitial = 5 // as in Redis, so that a new key is not the first to be evicted
+)
+
+// Policy says which keys are evicted when memory is short. Its values are named after those of maxmemory-policy.
+type Policy uint8
+
+const (
+	NoEviction Policy = iota + 1
+	AllKeysLRU
+	AllKeysLFU
+	AllKeysRandom
+	VolatileLRU
+	VolatileLFU
+	VolatileRandom
+	VolatileTTL
+)
+
+// ParsePolicy reads a value of maxmemory-policy. An unknown value evicts nothing.
+func ParsePolicy(name string) Policy {
+	for p := NoEviction; p <= VolatileTTL; p++ {
+		if p.String() == name {
+			return p
+		}
+	}
+	return NoEviction
+}
+
+func (p Policy) String() string {
+	switch p {
+	case AllKeysLRU:
+		return "allkeys-lru"
+	case AllKeysLFU:
+		return "allkeys-lfu"
+	case AllKeysRandom:
+		return "allkeys-random"
+	case VolatileLRU:
+		return "volatile-lru"
+	case VolatileLFU:
+		return "volatile-lfu"
+	case VolatileRandom:
+		return "volatile-random"
+	case VolatileTTL:
+		return "volatile-ttl"
+	}
+	return "noeviction"
+}
+
+// Volatile reports whether only keys with a private deadline may be evicted.
+func (p Policy) Volatile() bool { return p >= VolatileLRU }
+
+// LRU and LFU report how the policy orders keys.
+func (p Policy) LRU() bool { return p == AllKeysLRU || p == VolatileLRU }
+func (p Policy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
+
+// AccessTracking holds one node's settings for recording and reporting key accesses. Nil means Redis' defaults. It is safe for concurrent use.
+type AccessTracking struct {
+	settings atomic.Pointer[AccessSettings]
+	since    atomic.Int64
+}
+
+// AccessSettings are the directives of AccessTracking.
+type AccessSettings struct {
+	Policy       Policy
+	Unshared     bool  // small integers are not shared objects, as in Redis under an LRU or LFU policy
+	LogFactor    int64 // lfu-log-factor
+	DecayMinutes int64 // lfu-decay-time; 0 means never
+}
+
+// Set replaces the directives.
+func (u *AccessTracking) Set(s AccessSettings) { u.settings.Store(&s) }
+
+// Begin sets the log time at which this node started tracking. Keys without a later access count as accessed at that time.
+func (u *AccessTracking) Begin(now int64) { u.since.Store(now) }
+
+func (u *AccessTracking) load() AccessSettings {
+	if u != nil {
+		if s := u.settings.Load(); s != nil {
+			return *s
+		}
+	}
+	return AccessSettings{Policy: NoEviction, LogFactor: 10, DecayMinutes: 1}
+}
+
+// accessInfo is what the node records for a key: the time of the last access, in milliseconds of log time with a precision of one second, and the LFU counter at that time.
+type accessInfo struct {
+	at      int64
+	counter uint8
+}
+
+// accessInfoOf returns what the node has recorded for a key. now is the current time.
+func (s *Space) accessInfoOf(ref mvcc.Ref, now int64) accessInfo {
+	word := s.Store.Accessed(ref)
+	if word == 0 {
+		u := accessInfo{at: now, counter: lfuCounterInitial}
+		if s.Access != nil {
+			u.at = min(now, s.Access.since.Load())
+		}
+		return u
+	}
+	ago := (uint32(now/1000) - word>>lfuCounterBits) & (1<<accessClockBits - 1)
+	return accessInfo{at: now - int64(ago)*1000, counter: uint8(word)}
+}
+
+// recordAccess counts one access to a key. It needs only the store's read lock.
+func (s *Space) recordAccess(ref mvcc.Ref, now int64, seed uint64) {
+	o := s.Access.load()
+	counter := s.accessInfoOf(ref, now).frequency(now, o.DecayMinutes)
+	s.storeAccessInfo(ref, accessInfo{now, incrementLFU(counter, o.LogFactor, seed^uint64(ref))})
+}
+
+// storeAccessInfo saves u for a key. It never stores 0, which means that there was no access.
+func (s *Space) storeAccessInfo(ref mvcc.Ref, u accessInfo) {
+	word := (uint32(u.at/1000)<<lfuCounterBits | uint32(u.counter)) & (1<<(accessClockBits+lfuCounterBits) - 1)
+	s.Store.Access(ref, max(word, 1))
+}
+
+// frequency returns the counter after decay: it drops by one for each decay period since the last access, counted in whole clock minutes.
+func (u accessInfo) frequency(now, decayMinutes int64) uint8 {
+	const minute = 60_000
+	minutes := now/minute - u.at/minute
+	if decayMinutes <= 0 || minutes < decayMinutes { // avoids the division for a hot key
+		return u.counter
+	}
+	return uint8(max(int64(u.counter)-minutes/decayMinutes, 0))
+}
+
+// incrementLFU increases a counter with a probability that falls as the counter grows.
+func incrementLFU(counter uint8, logFactor int64, seed uint64) uint8 {
+	if counter == lfuCounterMax {
+		return counter
+	}
+	over := uint64(max(int(counter)-lfuCounterInitial, 0))
+	r := rng{seed}
+	if share, _ := bits.Mul64(r.next(), over*uint64(max(logFactor, 0))+1); share == 0 { // avoids a division, which would cost each read more than everything else here
+		counter++
+	}
+	return counter
+}
+
+// recordWriteAccess counts a change as an access. Consecutive changes of one key count once. A new key starts with a new counter.
+func (tx *Tx) recordWriteAccess(c *mvcc.Change) {
+	switch c.Kind {
+	case mvcc.ChangePut, mvcc.ChangeElementPut, mvcc.ChangeElementDelete:
+	default:
+		return
+	}
+	switch {
+	case c.Kind == mvcc.ChangePut && !c.Existed:
+		tx.space.storeAccessInfo(c.Ref, accessInfo{tx.now, lfuCounterInitial})
+	case c.Ref != tx.lastAccessed:
+		tx.space.recordAccess(c.Ref, tx.now, c.Rev.Main)
+	}
+	tx.lastAccessed = c.Ref
+}
+
+// idleMax is the longest idle time that SetIdle can set, in seconds: 90 days. The access clock wraps after 97 days, so a key with an older time would soon look recently used.
+const idleMax = 90 * 24 * 3600
+
+// SetIdle makes a live key look unused for that many seconds, up to idleMax. It is for RESTORE, and works on every node.
+func (tx *Tx) SetIdle(key []byte, seconds int64) {
+	tx.updateAccessInfo(key, func(u *accessInfo) { u.at = tx.now - 1000*min(seconds, idleMax) })
+}
+
+// SetFrequency sets the LFU counter of a live key: see SetIdle.
+func (tx *Tx) SetFrequency(key []byte, counter uint8) {
+	tx.updateAccessInfo(key, func(u *accessInfo) { u.counter = counter })
+}
+
+func (tx *Tx) updateAccessInfo(key []byte, set func(*accessInfo)) {
+	tx.track() // otherwise earlier changes would count as a later access
+	if it, ok := tx.Lookup(key); ok {
+		u := accessInfo{tx.now, lfuCounterInitial}
+		set(&u)
+		tx.space.storeAccessInfo(it.Ref, u)
+	}
+}
+
+// recordAccess counts one access to an item, unless it is an old version.
+func (v *View) recordAccess(it mvcc.Item) {
+	if it.Ref != 0 && !v.historical && !v.NoTouch {
+		v.space.recordAccess(it.Ref, v.estimate, v.Seed)
+	}
+}
+
+// IdleTime returns the milliseconds since the key was last accessed on this node, with a precision of one second. A key that was not accessed since startup counts as accessed at startup.
+func (v *View) IdleTime(it mvcc.Item) int64 {
+	if it.Ref == 0 || v.replicated {
+		return 0
+	}
+	return v.estimate - v.space.accessInfoOf(it.Ref, v.estimate).at
+}
+
+// Frequency returns Redis' logarithmic counter of the key's uses on this node, from 0 to 255.
+func (v *View) Frequency(it mvcc.Item) int {
+	if it.Ref == 0 {
+		return 0
+	}
+	return int(v.space.accessInfoOf(it.Ref, v.estimate).frequency(v.estimate, v.space.Access.load().DecayMinutes))
+}
+
+// AccessSettings returns this node's settings. If the result may be stored, it returns Redis' defaults.
+func (v *View) AccessSettings() AccessSettings {
+	if v.replicated {
+		return (*AccessTracking)(nil).load()
+	}
+	return v.space.Access.load()
+}
+
+// MemoryUsage estimates the memory that the item takes now. For an old version, it estimates what its name and value would take.
+func (v *View) MemoryUsage(it mvcc.Item) int64 {
+	if it.Ref == 0 {
+		return int64(len(it.Key) + it.Len)
+	}
+	return v.space.Store.KeyMemory(it.Ref)
+}
+
+// KeyMemory returns the memory that a key takes now, or 0 if there is none. It needs the store's read lock, and does not count as an access to the key.
+func (s *Space) KeyMemory(db uint32, key []byte) int64 {
+	mv := s.Store.View()
+	it, ok := mv.Lookup(mv.Keyspace(db), key)
+	if !ok {
+		return 0
+	}
+	return s.Store.KeyMemory(it.Ref)
+}

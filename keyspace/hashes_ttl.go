@@ -1,0 +1,44 @@
+package keyspace
+
+// FieldTTLResult is the outcome of reading or changing the deadline of a field. The numbers are those of Redis' replies.
+type FieldTTLResult int64
+
+const (
+	NoField      FieldTTLResult = -2 // there is no such field
+	NoDeadline   FieldTTLResult = -1 // the field has no deadline
+	FieldRefused FieldTTLResult = 0  // the condition does not hold
+	FieldChanged FieldTTLResult = 1
+	FieldDeleted FieldTTLResult = 2 // the deadline has passed already, so the field was deleted
+)
+
+// Expire gives a field a deadline in milliseconds of log time if the condition holds.
+func (h *Hash) Expire(field []byte, deadline int64, when ExpireIf) FieldTTLResult {
+	e, ok := h.Lookup(field)
+	switch {
+	case !ok:
+		return NoField
+	case !when.allows(e.Deadline, deadline):
+		return FieldRefused
+	case deadline <= h.tx.expiryTime:
+		h.Delete(field)
+		return FieldDeleted
+	}
+	h.SetUntil(field, h.value(&e), deadline)
+	return FieldChanged
+}
+
+// Persist removes a field's deadline.
+func (h *Hash) Persist(field []byte) FieldTTLResult {
+	e, ok := h.Lookup(field)
+	switch {
+	case !ok:
+		return NoField
+	case e.Deadline == 0:
+		return NoDeadline
+	}
+	h.Set(field, h.value(&e))
+	return FieldChanged
+}
+
+// TTL returns how many milliseconds remain until a field's deadline.
+func (f *Fields) TTL(deadline int64) int64 { return max(deadline-f.v.estimate, 0) }

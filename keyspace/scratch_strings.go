@@ -1,0 +1,67 @@
+package keyspace
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// addToStagedString is AddToStaged for a string. It skips invalid edits, which ApplyResult detects later.
+func (tx *Tx) addToStagedString(key []byte, edits []mvcc.Edit) {
+	if _, ok := tx.mv.Lookup(mvcc.StagingSpace, key); !ok {
+		tx.mv.MakeStagedString(key, tx.ttlBase+stagedKeyTTL)
+	}
+	for _, e := range edits {
+		if it, _ := tx.mv.Lookup(mvcc.StagingSpace, key); it.Type == mvcc.String && e.Major < dumpBytesMax {
+			tx.mv.PatchLong(mvcc.StagingSpace, key, it.Attr, tx.Value(it), int(e.Major), e.Value)
+		}
+	}
+}
+
+// text returns the value of a string, for Len and Read only. On a scratch store it does not copy a long value.
+func (tx *Tx) text(it mvcc.Item) Text {
+	if f := tx.Scratch(); f != nil && it.Cold {
+		return Text{pinned: f.Pinned(&it)}
+	}
+	return Text{plain: tx.Value(it)}
+}
+
+// computeInPieces returns the result of the operation. n is the length of the longest text. Each piece fits the CPU cache, and pieces that are all zeros take no memory. The steps were charged already; b, which may be nil, is used only to let the Monitor abort a background request.
+func (op BitOp) computeInPieces(texts []Text, n int, b *Budget) []byte {
+	pieces, out := make([][]byte, len(texts)), mvcc.Zeros(n)
+	result := make([]byte, min(n, textPiece))
+	for at := 0; at < n; at += textPiece {
+		texts, pieces = dropExhausted(texts, pieces, at)
+		for i, t := range texts {
+			from, to := min(at, t.Len()), min(at+textPiece, t.Len())
+			if b != nil && b.scratch != nil {
+				b.checkMonitor(int64((to - from) / bytesPerStep))
+			}
+			if t.pinned == nil {
+				pieces[i] = t.plain[from:to]
+			} else {
+				pieces[i] = slices.Grow(pieces[i][:0], to-from)[:to-from]
+				t.Read(pieces[i], from)
+			}
+		}
+		result = result[:min(textPiece, n-at)]
+		clear(result)
+		if op.compute(result, pieces); bytes.Count(result, []byte{0}) < len(result) {
+			copy(out[at:], result)
+		}
+	}
+	return out
+}
+
+// dropExhausted drops the texts that end before an offset, with their pieces. It keeps the first text and one exhausted text, because no operation depends on how many more there are.
+func dropExhausted(texts []Text, pieces [][]byte, at int) ([]Text, [][]byte) {
+	n, some := 1, false
+	for i := 1; i < len(texts); i++ {
+		if exhausted := texts[i].Len() <= at; !exhausted || !some {
+			texts[n], pieces[n], some = texts[i], pieces[i], some || exhausted
+			n++
+		}
+	}
+	return texts[:n], pieces[:n]
+}

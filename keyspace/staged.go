@@ -1,0 +1,224 @@
+package keyspace
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/fnv"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// This file applies the result of a request that ran on a scratch store. A job is one large request and has a random ID. Its staged keys are numbered from 0.
+
+// stagedKeyTTL is how many milliseconds a staged key lasts unless its node renews it. No other cleanup is needed after a crash.
+const stagedKeyTTL = 60_000
+
+// Result is the effect of a request that ran on a scratch store, and the state that the effect depends on.
+type Result struct {
+	EnvironmentHash uint64 // see Space.environmentHash
+	Now             int64  // the log time of the scratch store
+	Micros          int64  // the last time that was given to a script, or 0 if no script asked for it
+	StartRevision   uint64 // set if Micros is: the revision at the start; a key changed after it may contain a later time
+	ReadSet         []mvcc.SeenKey
+
+	// These are in the log from SemanticsOfRelease4 on.
+	Locked     bool          // the result also depends on the database that its job has kept locked since Now
+	StagedKeys []StagedShape // set if there are chunks, so that ValidateResult can check the staged keys beforehand
+	Chunks     int           // number of staged strings after StagedKeys that hold further Effects
+
+	Effects
+}
+
+// StagedShape describes a complete staged key.
+type StagedShape struct {
+	Type mvcc.Type
+	Len  int // see mvcc.StagedKey.Len
+}
+
+// Effects are the changes of a result, or of one of its chunks.
+type Effects struct {
+	Writes   []mvcc.Write
+	Scripts  [][2]string // hashes and texts of the scripts that EVAL has stored
+	Messages []Message
+}
+
+func stagedKeyName(job uint64, n int) []byte {
+	return binary.AppendUvarint(binary.BigEndian.AppendUint64(nil, job), uint64(n))
+}
+
+// AddToStaged adds elements to a staged key, which it creates if necessary. ApplyResult detects missing elements later.
+func (tx *Tx) AddToStaged(job uint64, n int, t mvcc.Type, edits []mvcc.Edit) {
+	key := stagedKeyName(job, n)
+	if t == mvcc.String {
+		tx.addToStagedString(key, edits)
+		return
+	}
+	it, ok := tx.mv.Lookup(mvcc.StagingSpace, key)
+	if !ok {
+		it = tx.mv.Make(mvcc.StagingSpace, key, mvcc.Attr{Type: t, Deadline: tx.ttlBase + stagedKeyTTL})
+	}
+	tx.applyEdits(&it, tx.mv.FillStaged(&it, edits))
+}
+
+func (tx *Tx) applyEdits(it *mvcc.Item, edits []mvcc.Edit) bool {
+	for i := range edits {
+		e := &edits[i]
+		if e.Meta && e.Kind == mvcc.EditPut && e.Major == metaHead {
+			var h streamHead
+			if h.decode(e.Value); h.removedAt.Main == unknownRevision {
+				h.removedAt = tx.nextRevision()
+				e.Value = h.append(nil)
+			}
+		}
+		if !tx.mv.Edit(it, e) {
+			return false
+		}
+	}
+	return true
+}
+
+// applyFinalEdits is applyEdits for a stream when nothing will be rolled back. It writes runs of pending entries faster, because clients need no notification for each run.
+func (tx *Tx) applyFinalEdits(it *mvcc.Item, edits []mvcc.Edit) {
+	for i := range edits {
+		if e := &edits[i]; i > 0 && e.Meta && e.Major == metaRun && e.Kind <= mvcc.EditRemove {
+			tx.mv.EditStreamMetaNoUndo(it, e)
+		} else {
+			tx.applyEdits(it, edits[i:i+1])
+		}
+	}
+}
+
+// RenewStaged extends the TTL of a job's staged keys once half of it has passed.
+func (tx *Tx) RenewStaged(job uint64) {
+	for n := 0; ; n++ {
+		key := stagedKeyName(job, n)
+		it, ok := tx.mv.Lookup(mvcc.StagingSpace, key)
+		if !ok {
+			return
+		}
+		if it.Deadline < tx.ttlBase+stagedKeyTTL/2 {
+			it.Deadline = tx.ttlBase + stagedKeyTTL
+			tx.mv.SetAttr(mvcc.StagingSpace, key, it.Attr)
+		}
+	}
+}
+
+// DropStaged deletes the staged keys of a job.
+func (tx *Tx) DropStaged(job uint64) {
+	for n := 0; tx.mv.Delete(mvcc.StagingSpace, stagedKeyName(job, n)); n++ {
+	}
+}
+
+// PutChunk stores a chunk of a result as staged string number n.
+func (tx *Tx) PutChunk(job uint64, n int, chunk []byte) {
+	tx.mv.Put(mvcc.StagingSpace, stagedKeyName(job, n), mvcc.Attr{Type: mvcc.String, Deadline: tx.ttlBase + stagedKeyTTL}, chunk)
+}
+
+// TakeChunk deletes and returns a chunk that ValidateResult has found. The chunk is valid until the next Spill.
+func (tx *Tx) TakeChunk(job uint64, n int) []byte {
+	key := stagedKeyName(job, n)
+	it, _ := tx.mv.Lookup(mvcc.StagingSpace, key)
+	chunk, err := tx.mv.Load(it)
+	if err != nil {
+		panic(&DiskError{err})
+	}
+	tx.mv.Delete(mvcc.StagingSpace, key)
+	return chunk
+}
+
+// ValidateResult reports whether a result is up to date, and all its chunks and their staged keys exist.
+func (tx *Tx) ValidateResult(job uint64, r *Result) bool {
+	if tx.readOnly || !tx.space.UpToDate(job, r, tx.now) {
+		return false
+	}
+	for n, d := range r.StagedKeys {
+		if !tx.mv.HasStaged(stagedKeyName(job, n), d.Type, d.Len) {
+			return false
+		}
+	}
+	for n := range r.Chunks {
+		if it, ok := tx.mv.Lookup(mvcc.StagingSpace, stagedKeyName(job, len(r.StagedKeys)+n)); !ok || it.Type != mvcc.String {
+			return false
+		}
+	}
+	return true
+}
+
+// ApplyResult applies a validated result without chunks, as the first changes of the request. If a staged key is incomplete, it changes nothing and returns false.
+func (tx *Tx) ApplyResult(job uint64, r *Result) bool {
+	if !tx.ApplyEffects(job, &r.Effects, false) {
+		tx.DiscardAttempt()
+		return false
+	}
+	if r.Micros > tx.space.lastScriptMicros {
+		tx.space.lastScriptMicros = r.Micros
+		tx.Micros()
+	}
+	return true
+}
+
+// ApplyEffects makes the changes of a result or a chunk. final means that none will be rolled back. It stops and returns false at a write that does not match the state of the store.
+func (tx *Tx) ApplyEffects(job uint64, e *Effects, final bool) bool {
+	for i := range e.Writes {
+		w := &e.Writes[i]
+		var staged []byte
+		if w.Kind == mvcc.WriteStaged {
+			staged = stagedKeyName(job, w.StagedIndex)
+		}
+		if w.Attr.Lease != 0 && !tx.HasLease(w.Attr.Lease) || !tx.mv.Write(w, staged) {
+			return false
+		}
+		if len(w.Edits) == 0 {
+			continue
+		}
+		it, _ := tx.mv.Lookup(tx.mv.Keyspace(w.DB), w.Key)
+		if (final || i == len(e.Writes)-1) && it.Type == mvcc.Stream && tx.Since(SemanticsOfLongPops) {
+			tx.applyFinalEdits(&it, w.Edits)
+		} else if !tx.applyEdits(&it, w.Edits) {
+			return false
+		}
+	}
+	for _, s := range e.Scripts {
+		_ = tx.StoreScript(s[0], s[1], false) // a script runs even if the script cache is full
+	}
+	for _, m := range e.Messages {
+		tx.Publish(m.Channel, m.Payload, m.Sharded)
+	}
+	return true
+}
+
+// UpToDate reports whether a request would read the same data at log time now as it did on its scratch store. It needs the store's read lock.
+func (s *Space) UpToDate(job uint64, r *Result, now int64) bool {
+	if l := s.lockOf(job, now); r.Locked && (l == nil || l.frozenAt != r.Now) {
+		return false
+	}
+	mv := s.Store.View()
+	for _, seen := range r.ReadSet {
+		it, _ := mv.Lookup(mv.Keyspace(seen.DB), seen.Key)
+		if it.Mod != seen.Mod || !s.slots.ServesKey(seen.Key) || r.Now < it.Deadline && it.Deadline <= now || r.Micros != 0 && it.Mod.Main > r.StartRevision {
+			return false
+		}
+		if it.Type == mvcc.Hash {
+			due := mv.Collection(it).Deadlines
+			then, _ := due.Rank(uint64(r.Now)+1, nil)
+			if n, _ := due.Rank(uint64(now)+1, nil); n != then {
+				return false
+			}
+		}
+	}
+	return r.EnvironmentHash == s.environmentHash()
+}
+
+// environmentHash returns a hash of everything other than keys that a request depends on. The hash is written to the log, so its computation must never change.
+func (s *Space) environmentHash() uint64 {
+	h := fnv.New64a()
+	add := func(name, text string) { fmt.Fprintf(h, " %d %d %s%s", len(name), len(text), name, text) }
+	fmt.Fprintf(h, "%d %d", s.semantics, s.users.serial)
+	for _, pair := range s.Config() {
+		add(pair[0], pair[1])
+	}
+	for _, l := range s.texts.libs {
+		add(l.Name, l.Code)
+	}
+	return h.Sum64()
+}

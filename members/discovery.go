@@ -1,0 +1,112 @@
+package members
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// A member's address comes from the member itself, from the log, or from the configuration at startup. Any of these may be out of date when nodes move, so this node tries all of them.
+
+// receivedHello is the last introduction of a member.
+type receivedHello struct {
+	introduction
+	at int64 // monotonic nanoseconds
+}
+
+// recordHello records a member that introduces itself. Raft reconnects to it if the current connection may be dead.
+func (g *Group) recordHello(i introduction) {
+	if i.node == g.replica.ID() {
+		return
+	}
+	if i.raft != "" && g.replica.Address(i.node) != i.raft {
+		g.replica.SetAddress(i.node, i.raft)
+	}
+	now := g.Clock.Mono()
+	g.mu.Lock()
+	last := g.lastHello[i.node]
+	g.lastHello[i.node] = receivedHello{i, now}
+	g.mu.Unlock()
+	if last.mayBeDisconnected(i, now) {
+		g.replica.Reconnect(i.node)
+	}
+}
+
+// mayBeDisconnected reports whether Raft's connection to a member may be dead. That is the case if the member is a new process, was silent for a while, or says hello for the first time. In the last case this node may have sent messages to an earlier process. An election between two followers needs that connection, and a vote that is lost on it costs half a second or more.
+func (m *receivedHello) mayBeDisconnected(i introduction, now int64) bool {
+	return m.node == 0 || m.run != i.run || now-m.at > int64(StatusAgeMax)
+}
+
+// recentAddresses returns the addresses that a member recently reported for itself. They take precedence over the log: a node that restarts replays old addresses, and a member that has moved cannot write its new ones to the log until the others have found it.
+func (g *Group) recentAddresses(node uint64) (addresses introduction, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	at := g.Clock.Mono() - int64(StatusAgeMax)
+	if m, known := g.lastHello[node]; known && m.at > at && m.raft != "" && m.client != "" {
+		addresses, at, ok = m.introduction, m.at, true
+	}
+	if h, known := g.peerStatus[node]; known && h.at > at {
+		for _, m := range h.Members {
+			if m.Node == node && m.Raft != "" && m.Client != "" {
+				addresses, ok = introduction{node: node, raft: m.Raft, client: m.Client}, true
+			}
+		}
+	}
+	return addresses, ok
+}
+
+// targets returns the client addresses of the other members: those in the log, those that members reported themselves, and the fallback addresses. The last are omitted only if every member has been in contact recently. A known leader is not enough for that: its messages arrive here, but the answers may go to its old address.
+func (g *Group) targets() (list []string) {
+	own := g.replica.ID()
+	membership := g.replica.Membership()
+	lost := false
+	for _, m := range g.machine.Members() {
+		if _, ok := membership.Role(m.Node); !ok || m.Node == own {
+			continue
+		}
+		if m.Client != "" {
+			list = append(list, m.Client)
+		}
+		addresses, ok := g.recentAddresses(m.Node)
+		if ok {
+			list = append(list, addresses.client)
+		}
+		lost = lost || !ok
+	}
+	if lost || len(list) == 0 || !g.replica.Leader().Known {
+		list = append(list, g.fallbackAddresses()...)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// fallbackAddresses returns the members' addresses at startup, and the addresses that other members have for them. When all have moved, two members find each other through a third that both know.
+func (g *Group) fallbackAddresses() []string {
+	list := slices.Clone(g.Origin.Contacts)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, h := range g.peerStatus {
+		for _, m := range h.Members {
+			if m.Node != g.replica.ID() && m.Client != "" {
+				list = append(list, m.Client)
+			}
+		}
+	}
+	return list
+}
+
+// SetAddresses gives Raft the addresses of the members in a list. An address that a member recently reported for itself takes precedence over the list. SetAddresses does nothing before Start, which calls it.
+func (g *Group) SetAddresses(list []sm.Member) {
+	if !g.Running() {
+		return
+	}
+	for _, m := range list {
+		if m.Node == g.replica.ID() {
+			continue
+		}
+		if addresses, ok := g.recentAddresses(m.Node); ok {
+			m.Raft = addresses.raft
+		}
+		g.replica.SetAddress(m.Node, m.Raft)
+	}
+}

@@ -1,0 +1,56 @@
+package members
+
+import "time"
+
+// PeerStatus is the last answer of a member.
+type PeerStatus struct {
+	Hello
+	Age time.Duration // since it arrived
+	roundTrips
+	at int64 // monotonic nanoseconds
+}
+
+// LastStatus returns the last answer of a member, however old. It returns false if there was none.
+func (g *Group) LastStatus(node uint64) (PeerStatus, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	h, ok := g.peerStatus[node]
+	h.Age = time.Duration(g.Clock.Mono() - h.at)
+	return h, ok
+}
+
+// RecentStatus returns the last answer of a member. It returns false if there was none within StatusAgeMax.
+func (g *Group) RecentStatus(node uint64) (PeerStatus, bool) {
+	h, ok := g.LastStatus(node)
+	return h, ok && h.Age < StatusAgeMax
+}
+
+// Silence returns how long a member has not answered. If it never has, that is the time since Start.
+func (g *Group) Silence(node uint64) time.Duration {
+	h, _ := g.LastStatus(node)
+	return time.Duration(g.Clock.Mono() - max(h.at, g.startedAt))
+}
+
+// HighestKnownIndex returns the index of the last log entry that this node knows any member to have.
+func (g *Group) HighestKnownIndex() uint64 {
+	last := g.replica.Info().LogLast
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, h := range g.peerStatus {
+		last = max(last, h.Applied)
+	}
+	return last
+}
+
+// Staleness returns how old the data that a READONLY client reads here may be: the time since this node last had everything that the leader had.
+func (g *Group) Staleness() time.Duration {
+	if g.IsLeader() {
+		return 0
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.catchUp.at > 0 && g.replica.Applied() >= g.catchUp.applied {
+		g.caughtUpAt, g.catchUp.at = g.catchUp.at, 0
+	}
+	return time.Duration(g.Clock.Mono() - g.caughtUpAt)
+}

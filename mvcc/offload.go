@@ -1,0 +1,197 @@
+package mvcc
+
+import (
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
+)
+
+// Offloading drops values from memory. They are read from their records on disk when needed. Each replica decides for itself which values to offload, so only the duration of a read may depend on it.
+
+// offloadCursor is the position at which Offload continues.
+type offloadCursor struct {
+	hand  uint64   // the hand of the CLOCK algorithm: a reference in cells
+	colls []uint32 // collections of the key at the hand that are still to be offloaded, last one first,
+	rank  int      // and the rank reached in that one
+}
+
+// oldVersionsScanned is how many versions of a key are searched for collections that only history retains.
+const oldVersionsScanned = 8
+
+// Offload drops values from memory until it has freed target bytes or examined steps keys, and returns the bytes freed. It uses the CLOCK algorithm, and skips keys that were accessed since the hand last passed them, and values that are not on disk yet. Collections are offloaded leaf by leaf, and a leaf counts as at least one key. Offload needs Lock.
+func (s *Store) Offload(target int64, steps int) (freed int64) {
+	for steps > 0 && freed < target {
+		if len(s.offload.colls) > 0 {
+			var n int64
+			steps, n = s.offloadElements(steps)
+			freed += n
+			continue
+		}
+		steps--
+		s.offload.hand = uint64(s.cells.Next(slab.Ref(s.offload.hand)))
+		if s.offload.hand == 0 {
+			if s.cells.Stats().Slots == 0 {
+				return freed
+			}
+			continue
+		}
+		freed += s.offloadCell(s.cell(uint32(s.offload.hand)))
+	}
+	return freed
+}
+
+// offloadCell drops a key's value from memory, or queues its collection to be offloaded next.
+func (s *Store) offloadCell(c *cell) (freed int64) {
+	if c.flags&cellUsed == 0 {
+		return 0
+	}
+	if s.forest.OffloadableBytes() > 0 {
+		s.queueOldCollections(c)
+	}
+	if c.collection() {
+		if !hasValues(s.collection(c.handle())) || s.forest.OffloadableBytes() == 0 {
+			return 0
+		}
+		s.queueTrimmed(s.collection(c.handle()))
+	} else if c.cold() || c.valueLen <= tinyMax || c.modMain > s.Revision() {
+		return 0
+	}
+	if clock := c.clock().Load(); clock&accessTouched != 0 {
+		c.clock().Store(clock &^ accessTouched)
+		return 0
+	}
+	if c.collection() {
+		s.offload.colls = append(s.offload.colls, c.handle())
+		return 0
+	}
+	before := int64(c.valueBytes())
+	s.offloadValue(c)
+	return before - int64(c.valueBytes())
+}
+
+// hasValues reports whether elements of the collection have values that can be dropped. Members of sets have none, and scores stay in memory.
+func hasValues(k *collection) bool { return Type(k.typ) != Set && Type(k.typ) != ZSet }
+
+// queueOldCollections queues the key's earlier collections. They are offloaded without a second chance, since only historical reads need them.
+func (s *Store) queueOldCollections(c *cell) {
+	ref := c.history
+	for n := 0; ref != 0 && n < oldVersionsScanned; n++ {
+		p := s.oldVersion(ref)
+		if p.flags&(oldIsCollection|oldOwnsRow) == oldIsCollection|oldOwnsRow && hasValues(s.collection(p.handle())) {
+			s.offload.colls = append(s.offload.colls, p.handle())
+		}
+		if p.fromMain <= s.compacted {
+			return // older versions may have been freed
+		}
+		ref = p.next
+	}
+}
+
+// queueTrimmed queues the elements that the latest trims removed from a collection.
+func (s *Store) queueTrimmed(k *collection) {
+	if k.flags&collTrimmed == 0 {
+		return
+	}
+	ref := k.history
+	for n := 0; ref != 0 && n < oldVersionsScanned; n++ {
+		p := s.oldElement(ref)
+		if p.toMain <= s.compacted {
+			return
+		}
+		if p.flags&oldIsTrim != 0 {
+			s.offload.colls = append(s.offload.colls, s.oldTrim(ref).removed)
+		}
+		ref = k.older(p)
+	}
+}
+
+// offloadElements drops values of the next queued collection, and returns how many steps are left.
+func (s *Store) offloadElements(steps int) (left int, freed int64) {
+	c := &s.offload
+	last := len(c.colls) - 1
+	handle := c.colls[last]
+	left = steps - 1
+	if s.colls.Valid(slab.Ref(handle)) && s.collection(handle).flags&collUsed != 0 { // otherwise the collection has been freed since it was queued
+		k := s.collection(handle)
+		k.flags |= collCold // even if nothing is freed, since a smaller leaf may still need a slot of the same size
+		before := s.leaves.Stats().Used + s.values.Stats().Used
+		c.rank, left = s.forest.Offload(&k.root, c.rank, steps, s.Revision())
+		freed = before - s.leaves.Stats().Used - s.values.Stats().Used
+		if c.rank > 0 {
+			return left, freed
+		}
+	}
+	c.colls, c.rank = c.colls[:last], 0
+	return min(left, steps-1), freed
+}
+
+// Loaded is a current value that was read from disk.
+type Loaded struct {
+	Ref   Ref
+	Mod   Revision
+	Value []byte
+}
+
+// MakeResident puts a value that Load has read back into memory, unless the key has changed since. It copies value and reports whether the value is in memory now. It needs Lock.
+func (s *Store) MakeResident(ref Ref, mod Revision, value []byte) bool {
+	c := s.coldCell(ref, mod, len(value))
+	if c == nil {
+		return false
+	}
+	row, patches := s.valueRow(c), s.patches(c)
+	s.freeValue(c)
+	s.setValue(c, value, row)
+	if c.large() {
+		s.setPatches(c, patches)
+	}
+	return true
+}
+
+// coldCell returns the cell of a handle if it still has that version of n bytes, on disk only.
+func (s *Store) coldCell(ref Ref, mod Revision, n int) *cell {
+	if c := s.validCell(ref); c != nil && c.mod() == mod && c.live() && c.cold() && n == int(c.valueLen) {
+		return c
+	}
+	return nil
+}
+
+// Load returns the value of an element of the collection. If it has to be read from disk, the caller owns it. Load needs the same lock as the view of the collection; for a pinned collection, it reads the disk without the lock.
+func (c *Collection) Load(e *Element) ([]byte, error) {
+	if e.Cold == 0 {
+		return e.Value, nil
+	}
+	return c.load(e)
+}
+
+func (c *Collection) load(e *Element) (value []byte, err error) {
+	if c.pin == nil {
+		return c.s.loadElement(c.s.db, e)
+	}
+	c.pin.pause.during(func() { value, err = c.s.loadElement(c.pin.rows, e) })
+	return value, err
+}
+
+// LoadElement returns the value of an element that exists, or existed before this transaction. It reads the disk if necessary.
+func (tx *Tx) LoadElement(e *Element) ([]byte, error) {
+	if e.Cold == 0 {
+		return e.Value, nil
+	}
+	if f := tx.s.scratch; f != nil {
+		return f.load(e), nil
+	}
+	return tx.s.loadElement(tx.s.db, e)
+}
+
+func (s *Store) loadElement(db pebble.Reader, e *Element) ([]byte, error) {
+	rev := Revision{e.Main, e.Sub}
+	r, err := s.readRecordOf(db, rev)
+	if err == nil && (r.kind != kindElement || len(r.element.Value) != e.Cold) {
+		err = errRecord
+	}
+	if err != nil {
+		return nil, fmt.Errorf("value of element %.64q, written at %v: %w", e.Name, rev, err)
+	}
+	return r.element.Value, nil
+}

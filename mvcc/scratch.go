@@ -1,0 +1,348 @@
+package mvcc
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+)
+
+// A scratch store is a private store for one large request: see docs/design/large.md. It has no disk and no history. It imports a key from the real store when the key is first looked up. A short string or a small collection is copied at that point. A larger collection is only pinned (see View.FixRevision), and is copied before its first change: see scratch_elements.go.
+
+// A scratch store panics with one of these if its request has to be restarted in another way.
+var (
+	// ErrNeedsRealStore means that the request has to run on the real store.
+	ErrNeedsRealStore = errors.New("the request cannot run on a fork")
+	// ErrCopyTooLarge means that the scratch store would copy far more than the request has changed, and ScratchOptions.CopyAll is not set.
+	ErrCopyTooLarge = errors.New("the request would copy a large value for few changes")
+)
+
+// NeedsLockError is the panic value of a scratch store whose request depends on a whole database that is not locked.
+type NeedsLockError struct{ DB uint32 }
+
+func (e NeedsLockError) Error() string { return fmt.Sprint("the request depends on database ", e.DB) }
+
+// AllDatabases stands for every database in a lock.
+const AllDatabases = math.MaxUint32
+
+const (
+	// ScratchKeysMax is how many keys of unlocked databases a scratch store may use. The log entry that completes its request lists them all.
+	ScratchKeysMax = 1000
+	// scratchStringMax is the length of the longest string in a Write. For longer ones see scratch_strings.go.
+	scratchStringMax = 512 << 10
+	// scratchRevisionOffset is added to the revisions of a scratch store, so that they differ from those of the real store.
+	scratchRevisionOffset = 1 << 32
+	// scratchNameBlockBytes is the size of the blocks in which a scratch store saves the names of changed elements.
+	scratchNameBlockBytes = 64 << 10
+	// scratchEagerCopyMax is the size in bytes up to which a collection is copied when it is imported. Pinning it would use about as much memory.
+	scratchEagerCopyMax = 2 << 10
+	// scratchUnchangedMax is how many bytes a scratch store imports from a locked database before it drops the keys that it has only read.
+	scratchUnchangedMax = 16 << 20
+)
+
+// ScratchOptions limit the work of a scratch store.
+type ScratchOptions struct {
+	SmallWeightMax  int   // a collection whose changes weigh at most this is never rewritten: see Edit.Weight
+	ExpectedChanges int   // a lower bound on the number of changes that the request will make
+	Now             int64 // log time of the request
+	CopyAll         bool  // values of any size may be copied
+
+	Locked   bool   // LockedDB does not change while the request runs, or its result is rejected
+	LockedDB uint32 // or AllDatabases
+
+	LongStrings bool // all members support staged strings
+
+	// OnImport is called for each key that is imported or listed, with the real store's lock held. It may panic with ErrNeedsRealStore.
+	OnImport func(it *Item)
+}
+
+// ScratchStore is used by one goroutine, which must not hold the real store's lock.
+type ScratchStore struct {
+	Store *Store
+	Batch *Batch
+
+	real       *Store
+	o          ScratchOptions
+	base       uint64 // revisions above it belong to the scratch store
+	rolledBack bool   // all changes count as rolled back, although the store still has them
+
+	copiedElements int // see checkCopySize
+	copiedBytes    int64
+
+	cells    []scratchCell    // in the order in which they were made
+	imported map[Keyspace]int // how many of the cells were imported from the real store
+	seen     []SeenKey        // keys of databases that are not locked
+	known    map[scratchKey]bool
+	binds    []Write // flushes and swaps, in order
+
+	// dropUnchanged has not examined the cells from index recentFrom on, which use recentBytes bytes.
+	recentFrom, recentBytes int
+
+	colls      map[uint32]*scratchCollection // collections imported from the real store, by handle
+	pinned     []*Collection
+	pinnedCold []*Collection // the pinned collections that have cold values
+
+	strings []*borrowedString
+}
+
+type scratchKey struct {
+	ks  Keyspace
+	key string
+}
+
+// scratchCell is a key that a scratch store has imported or created.
+type scratchCell struct {
+	ref      uint32
+	imported bool // the real store has the key
+}
+
+// NewScratchStore returns an empty scratch store. It needs RLock. The caller must call Detach before the real store is closed, and then Close.
+func (s *Store) NewScratchStore(o ScratchOptions) *ScratchStore {
+	f := &ScratchStore{
+		real: s, o: o, base: s.current + scratchRevisionOffset,
+		imported: map[Keyspace]int{}, known: map[scratchKey]bool{}, colls: map[uint32]*scratchCollection{},
+	}
+	own := &Store{index: newIndex(s.seed, &Options{HeapMemory: s.o.HeapMemory}), current: f.base}
+	own.batch.s, own.batch.tx.s, own.batch.tx.b = own, own, &own.batch
+	own.scratch, f.Store, f.Batch = f, own, &own.batch
+	return f
+}
+
+// Detach releases the values of the real store. Only the Outcome may be used afterwards.
+func (f *ScratchStore) Detach() {
+	for _, c := range f.pinned {
+		c.Release()
+	}
+	for _, s := range f.strings {
+		s.Release()
+	}
+	f.pinned, f.pinnedCold = nil, nil
+}
+
+// Close frees the scratch store's memory.
+func (f *ScratchStore) Close() { f.Store.release() }
+
+// Bytes returns the memory of the scratch store's keys and values.
+func (f *ScratchStore) Bytes() int64 { return f.Store.DataMemory().Used }
+
+// Source returns the database whose keys a keyspace of the scratch store shows. It returns false for a keyspace that the request created by a flush.
+func (f *ScratchStore) Source(ks Keyspace) (db uint32, ok bool) {
+	return uint32(ks - 1), ks < firstFlushSpace
+}
+
+func (f *ScratchStore) isLocked(db uint32) bool {
+	return f.o.Locked && (f.o.LockedDB == db || f.o.LockedDB == AllDatabases)
+}
+
+// RequireLock panics with NeedsLockError unless a database is locked.
+func (f *ScratchStore) RequireLock(db uint32) {
+	if !f.isLocked(db) {
+		panic(NeedsLockError{db})
+	}
+}
+
+// onMiss is called for a key without a cell. It returns the cell that a scratch store imports for it, or 0.
+func (x *index) onMiss(sp *space, key []byte) uint32 {
+	if x.scratch == nil {
+		return 0
+	}
+	return x.scratch.importKey(sp, key)
+}
+
+// importKey returns the cell for a key that the scratch store does not have, or 0 if the real store did not have the key either when it was first used.
+func (f *ScratchStore) importKey(sp *space, key []byte) uint32 {
+	db, ok := f.Source(sp.id)
+	locked := f.isLocked(db)
+	if !ok || !locked && f.known[scratchKey{sp.id, string(key)}] {
+		return 0
+	}
+	if len(f.seen) == ScratchKeysMax {
+		f.RequireLock(db)
+	}
+	ref, mod := f.importCell(sp, db, key)
+	if !locked {
+		f.known[scratchKey{sp.id, string(key)}] = true
+		f.seen = append(f.seen, SeenKey{db, bytes.Clone(key), mod})
+	}
+	return ref
+}
+
+// importCell makes the cell for a key of the real store. It returns 0 if there is no such key.
+func (f *ScratchStore) importCell(sp *space, db uint32, key []byte) (ref uint32, mod Revision) {
+	var borrowed Collection
+	var expired bool
+	s := f.Store
+	f.readReal(func(real View) {
+		it, ok := real.Lookup(real.Keyspace(db), key)
+		if !ok {
+			return
+		}
+		f.o.OnImport(&it)
+		var c *cell
+		ref, c = s.create(sp, s.hash.name(key), key)
+		s.nextVersion(sp, c, it.Mod, it.Attr)
+		c.createMain, c.createSub, c.version, mod = it.Create.Main, it.Create.Sub, it.Version, it.Mod
+		s.Access(Ref(ref), f.real.Accessed(it.Ref))
+		f.cells[len(f.cells)-1].imported = true
+		f.imported[sp.id]++
+		f.recentBytes += int(cellHead) + len(key)
+		switch {
+		case it.Len > scratchStringMax:
+			f.borrowString(ref, real, it)
+		case it.Type == String:
+			s.setValue(c, orFallBack(real.Load(it)), it.Mod)
+			f.recentBytes += it.Len
+		default:
+			borrowed, expired = orFallBack(real.Pin(it, noPause)), f.allFieldsExpired(real, it)
+		}
+	})
+	if borrowed.pin != nil {
+		f.importCollection(ref, borrowed, expired)
+	}
+	return ref, mod
+}
+
+// readReal calls fn with the real store's lock held.
+func (f *ScratchStore) readReal(fn func(real View)) {
+	f.real.RLock()
+	defer f.real.RUnlock()
+	fn(f.real.View())
+}
+
+// allFieldsExpired reports whether an item of the real store is a hash whose fields have all expired.
+func (f *ScratchStore) allFieldsExpired(real View, it Item) bool {
+	last := real.LastDeadline(it)
+	return last != 0 && last <= f.o.Now
+}
+
+// noPause is the Pause of a reader that walks without the lock anyway.
+func noPause() (resume func()) { return func() {} }
+
+// orFallBack panics with ErrNeedsRealStore on a disk error, so that the real store handles it.
+func orFallBack[T any](v T, err error) T {
+	if err != nil {
+		panic(ErrNeedsRealStore)
+	}
+	return v
+}
+
+// load reads the cold value of an element of a pinned collection. The element does not identify its collection, but any snapshot that has the record will do, since each record is written only once.
+func (f *ScratchStore) load(e *Element) []byte {
+	for i := len(f.pinnedCold) - 1; i >= 0; i-- {
+		if value, err := f.pinnedCold[i].Load(e); err == nil {
+			return value
+		}
+	}
+	panic(ErrNeedsRealStore)
+}
+
+// finishElementChange completes the change of an element. It drops the undo entry, so that no list grows with the size of the request.
+func (f *ScratchStore) finishElementChange() {
+	tx := &f.Batch.tx
+	tx.s.current++
+	tx.undo, tx.elements = tx.undo[:len(tx.undo)-1], tx.elements[:0]
+	if len(tx.saved) > scratchNameBlockBytes-rowSlack {
+		tx.saved = make([]byte, 0, scratchNameBlockBytes)
+	}
+}
+
+// NextCommand frees what the commands so far have superseded. Their replies become invalid.
+func (f *ScratchStore) NextCommand() {
+	if f.rolledBack {
+		panic(ErrNeedsRealStore)
+	}
+	tx := &f.Batch.tx
+	for i := range tx.changes {
+		c := &tx.changes[i]
+		if c.Old.Type == String && tx.allowance != nil {
+			tx.allowance.remaining += changeCost // no old version is retained
+		}
+	}
+	for i := range tx.undo {
+		if u := &tx.undo[i]; u.freeOld && u.old.collection() {
+			f.dropCollection(u.old.handle())
+		}
+	}
+	tx.s.current += uint64(len(tx.changes))
+	tx.forgetUndo()
+	allowance := tx.allowance
+	tx.reset()
+	tx.allowance = allowance
+	tx.s.sweep()
+	if f.recentBytes > scratchUnchangedMax {
+		f.dropUnchanged()
+	}
+}
+
+// dropUnchanged frees the copies of keys that the request has only read, so that it can read more than fits into memory. Their database is locked, so they can be imported again.
+func (f *ScratchStore) dropUnchanged() {
+	s, stay := f.Store, f.cells[:f.recentFrom]
+	for _, one := range f.cells[f.recentFrom:] {
+		c := s.cell(one.ref)
+		sp := s.spaces[Keyspace(c.keyspace)]
+		db, _ := f.Source(sp.id)
+		isBorrowed := c.cold() || c.collection() && s.collection(c.handle()).flags&collBorrowed != 0
+		if !one.imported || !f.isLocked(db) || isBorrowed || f.isChanged(one.ref) {
+			stay = append(stay, one)
+			continue
+		}
+		if c.collection() {
+			f.dropCollection(c.handle())
+		}
+		sp.live--
+		f.imported[sp.id]--
+		s.removeCell(sp, one.ref, c)
+	}
+	f.cells, f.recentFrom, f.recentBytes = stay, len(stay), 0
+}
+
+// isChanged reports whether the request has changed a key, or one of its elements.
+func (f *ScratchStore) isChanged(ref uint32) bool {
+	c := f.Store.cell(ref)
+	return c.modMain > f.base || c.collection() && f.Store.collection(c.handle()).modMain > f.base
+}
+
+// Progress returns the number of changes so far.
+func (f *ScratchStore) Progress() int { return int(f.Store.current-f.base) + len(f.Batch.tx.changes) }
+
+// LastChange returns the Progress right after the last change of a key, or 0 if the scratch store has not changed it. Keys of the same name in several databases count as one.
+func (f *ScratchStore) LastChange(key []byte) (progress int) {
+	s := f.Store
+	for _, sp := range s.spaces { // the maximum does not depend on the order
+		ref := sp.table.find(&s.heap, s.hash.name(key), key)
+		if ref == 0 {
+			continue
+		}
+		c := s.cell(ref)
+		rev := c.mod()
+		if c.live() {
+			rev = s.item(ref, c).Mod // includes the changes of elements
+		}
+		if rev.Main > f.base {
+			progress = max(progress, int(rev.Main-f.base)+int(rev.Sub))
+		}
+	}
+	return progress
+}
+
+// Rollback returns to a mark, which was made at an earlier Progress. That is possible if the
+// present command has only replaced or deleted whole keys since, as it does with expired ones.
+// It is also possible for Progress 0, but then no command may follow.
+func (f *ScratchStore) Rollback(m Mark, progress int) {
+	tx, changes := &f.Batch.tx, f.Progress()-progress
+	if changes == 0 {
+		return
+	}
+	possible := changes == len(tx.changes)-m.changes && changes == len(tx.undo)-m.undo
+	for i := 0; possible && i < changes; i++ {
+		possible = tx.undo[m.undo+i].kind == undoVersion
+	}
+	switch {
+	case possible:
+		tx.Rollback(m)
+	case progress == 0:
+		f.rolledBack = true
+	default:
+		panic(ErrNeedsRealStore)
+	}
+}

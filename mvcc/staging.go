@@ -1,0 +1,232 @@
+package mvcc
+
+import (
+	"bytes"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// A staged key is a collection that many requests fill, and that one request then moves to its real name. Until then it is an ordinary key in a database that View.Databases and the change feed omit.
+const (
+	StagingDatabase = firstFlushSpace - 2
+	StagingSpace    = Keyspace(StagingDatabase + 1)
+)
+
+// DatabasesWithStaging is Databases plus the staging database, whose keys have deadlines too.
+func (v View) DatabasesWithStaging() []DatabaseBinding {
+	return append(v.Databases(), DatabaseBinding{StagingDatabase, StagingSpace})
+}
+
+// EditKind says what an Edit does. The numbers are in the log.
+type EditKind uint8
+
+const (
+	EditPut       EditKind = iota + 1
+	EditRemove             // remove the element at that position
+	EditTrimFirst          // Major is the number of elements
+	EditTrimLast
+)
+
+// Edit describes one change of a collection's elements.
+type Edit struct {
+	Kind        EditKind
+	Meta        bool
+	Major       uint64
+	Name, Value []byte
+	Deadline    int64
+}
+
+// bytesPerWeight is how many bytes take about as long to write as one small element.
+const bytesPerWeight = 128
+
+// Weight estimates the time that the edit takes, in small elements.
+func (e *Edit) Weight() int { return 1 + (len(e.Name)+len(e.Value))/bytesPerWeight }
+
+// Edit changes the collection of a live item. It returns false if the edit does not fit the collection.
+func (tx *Tx) Edit(it *Item, edit *Edit) bool {
+	e := Element{Major: edit.Major, Name: edit.Name, Value: edit.Value, Deadline: edit.Deadline}
+	switch {
+	case !it.Type.HasElements(), edit.Meta && it.Type != Stream, e.Deadline != 0 && it.Type != Hash:
+		return false
+	case edit.Kind == EditPut && edit.Meta:
+		tx.PutStreamMeta(it, e)
+	case edit.Kind == EditPut && (it.Type != ZSet || len(e.Value) == 8):
+		tx.PutElement(it.Ref, e)
+	case edit.Kind == EditRemove && edit.Meta:
+		return tx.DeleteStreamMeta(it, e)
+	case edit.Kind == EditRemove:
+		return tx.DeleteElement(it.Ref, e)
+	case edit.Kind >= EditTrimFirst && positionalType(it.Type) == it.Type && 0 < e.Major && e.Major <= uint64(tx.Count(it)):
+		tx.Trim(it, edit.Kind == EditTrimLast, int(e.Major))
+	default:
+		return false
+	}
+	return true
+}
+
+// WriteKind says what a Write does to its key before its edits. The numbers are in the log.
+type WriteKind uint8
+
+const (
+	WriteDelete WriteKind = iota + 1
+	WriteNew              // a string, or an empty collection
+	WriteAttr             // new attributes for its value
+	WriteEdits            // only the edits are applied
+	WriteStaged           // a staged key becomes its value
+	WriteFlush            // no key: the database is emptied
+	WriteSwap             // no key: the database is swapped with the one whose number is in Version
+)
+
+// Write describes the change of one key.
+type Write struct {
+	Kind        WriteKind
+	DB          uint32
+	Key         []byte
+	Attr        Attr
+	Version     uint64 // the key's version before the edits, which includes changes that the scratch store made but did not record; 0 means the next version
+	Value       []byte
+	StagedIndex int // index of the staged key,
+	Elements    int // and its Len
+	Edits       []Edit
+}
+
+// Write applies a Write, except for its edits. stagedKey is the name of its staged key. It returns false if the change does not match the store's content.
+func (tx *Tx) Write(w *Write, stagedKey []byte) bool {
+	ks := tx.Keyspace(w.DB)
+	tx.version = w.Version
+	defer func() { tx.version = 0 }()
+	switch it, _ := tx.Lookup(ks, w.Key); {
+	case w.Kind == WriteDelete:
+		return tx.Delete(ks, w.Key)
+	case w.Kind == WriteFlush:
+		tx.Flush(w.DB)
+	case w.Kind == WriteSwap && w.Version < StagingDatabase:
+		tx.Swap(w.DB, uint32(w.Version))
+	case w.Kind == WriteAttr && w.Attr.Type == String && it.Type == String && it.Ref != 0:
+		tx.SetAttr(ks, w.Key, w.Attr)
+	case w.Kind == WriteNew && w.Attr.Type == String:
+		tx.Put(ks, w.Key, w.Attr, w.Value)
+	case w.Kind == WriteStaged:
+		if ks == StagingSpace || !tx.HasStaged(stagedKey, w.Attr.Type, w.Elements) {
+			return false
+		}
+		tx.Move(StagingSpace, stagedKey, ks, w.Key, w.Attr)
+	case !w.Attr.Type.HasElements() || ks == StagingSpace:
+		return false
+	case w.Kind == WriteNew:
+		tx.Make(ks, w.Key, w.Attr)
+	case it.Type != w.Attr.Type:
+		return false
+	case w.Kind == WriteAttr:
+		tx.SetAttr(ks, w.Key, w.Attr)
+	}
+	return true
+}
+
+// HasStaged reports whether a staged key exists and is complete. n is the result of StagedKey.Len.
+func (tx *Tx) HasStaged(key []byte, t Type, n int) bool {
+	it, ok := tx.Lookup(StagingSpace, key)
+	switch {
+	case !ok || it.Type != t:
+		return false
+	case t == String:
+		return int(it.patches) == n
+	}
+	return tx.s.elementCount(tx.s.collection(it.coll)) == n
+}
+
+// setVersion gives a cell the version that Write asks for.
+func (tx *Tx) setVersion(c *cell) {
+	if c.version = tx.version; c.collection() {
+		c.version -= tx.s.collection(c.handle()).changes
+	}
+}
+
+// Consumers of the change feed never see a staged key. So the feed shows its destination as a new, empty collection, and shows its elements after the last record of that revision, with the subsequent sub revisions.
+
+// adoption is a key that received the value of a staged key.
+type adoption struct {
+	ks  Keyspace
+	key []byte
+}
+
+// leavesStaging reports whether the next record moves a staged key to its destination.
+func (r *record) leavesStaging() bool {
+	return r.kind == kindTombstone && r.flags&flagMoved != 0 && r.keyspace == StagingSpace
+}
+
+// pinAdopted pins the collection of an adoption as of the end of its revision.
+func (s *Store) pinAdopted(a adoption, at Revision) (Collection, FeedChange, error) {
+	s.RLock()
+	defer s.RUnlock()
+	v, err := s.At(at.Main)
+	if err != nil {
+		return Collection{}, FeedChange{}, err
+	}
+	it, ok := v.Lookup(a.ks, a.key)
+	if !ok || !it.Type.HasElements() {
+		return Collection{}, FeedChange{}, errRecord
+	}
+	l := FeedChange{Kind: ChangeElementPut, Database: s.databaseOf(a.ks, at), Key: a.key, Attr: Attr{Type: it.Type}}
+	c, err := v.Pin(it, s.Pause())
+	if err == nil {
+		c.pin.pause = noPause
+	}
+	return c, l, err
+}
+
+// emitAdopted calls fn with the elements of the staged keys adopted in the revision that was read last, and returns their number.
+func (c *ChangeReader) emitAdopted(db pebble.Reader, after Revision, fn func(*FeedChange) error) (n int, err error) {
+	if len(c.adoptions) > 0 {
+		err = c.emit(db, fn)
+	}
+	for ; len(c.adoptions) > 0 && err == nil; c.adoptions = c.adoptions[1:] {
+		elements, l, readErr := c.Store.pinAdopted(c.adoptions[0], c.last)
+		if readErr != nil {
+			return n, readErr
+		}
+		show := func(e *Element) bool {
+			if c.last.Sub++; c.last.Compare(after) <= 0 {
+				return true
+			}
+			l.Rev, l.Element, l.Element.Cold, n = c.last, *e, 0, n+1
+			if l.Element.Value, err = elements.Load(e); err != nil {
+				return false
+			}
+			if l.Attr.Type == Stream && c.FieldNames != nil {
+				l.Names = c.FieldNames(&l.Element, elements.Meta)
+			}
+			c.emitted, err = true, fn(&l)
+			return err == nil
+		}
+		if elements.Ascend(0, show); err == nil && c.copyFilter != nil && l.Attr.Type == Stream {
+			l.rec.kind = kindStreamMeta
+			elements.Meta.Ascend(0, show)
+		}
+		elements.Release()
+	}
+	return n, err
+}
+
+// adoptedCounter counts the elements that the change feed shows after the records of a revision.
+type adoptedCounter struct {
+	elements uint32
+	next     bool // the next record is an adoption
+}
+
+func (n *adoptedCounter) add(s *Store, rev Revision, b []byte) error {
+	var r record
+	if err := r.decode(rev, b); err != nil {
+		return err
+	}
+	if n.next && r.kind == kindPut && r.attr.Type.HasElements() {
+		c, _, err := s.pinAdopted(adoption{r.keyspace, bytes.Clone(r.key)}, rev)
+		if err != nil {
+			return err
+		}
+		n.elements += uint32(c.Len())
+		c.Release()
+	}
+	n.next = r.leavesStaging()
+	return nil
+}

@@ -1,0 +1,115 @@
+package replica
+
+import (
+	"encoding/binary"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"time"
+
+	"github.com/lni/vfs"
+	"golang.org/x/sys/unix"
+)
+
+// An entry may terminate the process without any message: the kernel kills it for its memory use, or an operator does because it hangs. So the index of the entry being applied is kept in a file, and the next startup logs that entry before it retries it.
+//
+// A write per entry would cost a system call. The file is memory-mapped instead, so an update is one store, which the kernel keeps when the process exits. It is never synced: after a power loss it may name an innocent entry, which costs two log lines.
+const (
+	applyingName = "applying"
+
+	// The file has two indexes of 8 bytes, little endian; 0 is none.
+	applyingCurrentOffset = 0 // the entry that is being applied
+	applyingSuspectOffset = 8 // the entry of an earlier run, until this run has applied it
+	applyingBytes         = 16
+
+	// warningWait lets the warning reach the log before the entry crashes the process again.
+	warningWait = 100 * time.Millisecond
+)
+
+// Describer is implemented by machines that can describe an entry to an operator.
+type Describer interface {
+	Describe(entry []byte) string
+}
+
+// applyMarker maintains the file. Only the apply goroutine uses it. The zero value records nothing.
+type applyMarker struct {
+	log      *slog.Logger
+	machine  Describer
+	mapped   []byte
+	suspects [2]uint64 // the file's content at startup
+	retrying uint64    // the suspect that is being applied
+}
+
+// open maps the file. A node works without it, so an error is only logged.
+func (n *applyMarker) open(o *Options) {
+	machine, ok := o.Machine.(Describer)
+	if !ok || o.FS != vfs.Default {
+		return
+	}
+	mapped, err := mapFile(filepath.Join(o.Dir, applyingName), applyingBytes)
+	if err != nil {
+		o.Logger.Warn("if a log entry crashes this process, the next startup cannot identify it", "err", err)
+		return
+	}
+	*n = applyMarker{log: o.Logger, machine: machine, mapped: mapped}
+	n.suspects = [2]uint64{binary.LittleEndian.Uint64(mapped[applyingCurrentOffset:]), binary.LittleEndian.Uint64(mapped[applyingSuspectOffset:])}
+	n.store(applyingSuspectOffset, max(n.suspects[0], n.suspects[1]))
+}
+
+func mapFile(path string, size int) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err == nil && info.Size() < int64(size) {
+		_, err = f.Write(make([]byte, size))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+}
+
+// begin records the entry that the machine gets next.
+func (n *applyMarker) begin(index uint64, entry []byte) {
+	n.store(applyingCurrentOffset, index)
+	if index == n.suspects[0] || index == n.suspects[1] {
+		n.log.Warn("The process ended while it applied this entry, which is now tried again. If it ends or hangs again, see docs/recovery.md",
+			"entry", index, "requests", n.machine.Describe(entry))
+		n.retrying = index
+		time.Sleep(warningWait)
+	}
+}
+
+// end records that the machine is done with the entries up to last.
+func (n *applyMarker) end(last uint64) {
+	n.store(applyingCurrentOffset, 0)
+	if n.retrying != 0 {
+		n.log.Warn("The log goes on behind the entry that was tried again", "entry", n.retrying)
+		n.retrying = 0
+	}
+	if newest := max(n.suspects[0], n.suspects[1]); newest != 0 && newest <= last {
+		n.suspects = [2]uint64{}
+		n.store(applyingSuspectOffset, 0)
+	}
+}
+
+// store writes an index to the file. On a full disk that may cause a memory fault, and the index is lost.
+func (n *applyMarker) store(at int, index uint64) {
+	if n.mapped == nil {
+		return
+	}
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() { _ = recover() }()
+	binary.LittleEndian.PutUint64(n.mapped[at:], index)
+}
+
+func (n *applyMarker) close() error {
+	if n.mapped == nil {
+		return nil
+	}
+	return unix.Munmap(n.mapped)
+}

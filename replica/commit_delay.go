@@ -1,0 +1,127 @@
+package replica
+
+import (
+	"sync"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+const (
+	commitDelayMax       = 3 * time.Millisecond   // the longest delay of a commit notification; entries that are further apart are not waited for
+	activeFollowerWindow = 100 * time.Millisecond // how long a follower is notified of commits at once after it sent a request
+	peersMax             = 16                     // further members are always notified at once
+)
+
+// commitDelayer lets followers learn of a commit together with the next entries, while entries follow each other closely.
+//
+// A leader reports each commit in a separate message, which the followers acknowledge although it has no entries. With 50 clients the next entries, which report the same commit, come a millisecond later. So four of the eight messages per batch are redundant. Without them the followers also apply a batch later, while the next one is being written to their disks, and not when leader and clients are busiest.
+//
+//	entries 7 ->  <- 7 is here     commit 7 ->  <- 7 is here     entries 8 ->     at once
+//	entries 7 ->  <- 7 is here                                   entries 8, commit 7 ->
+//
+// A follower that has recently forwarded a write or a read of its own clients is notified at once. The next heartbeat makes up for a lost message, as for any other.
+type commitDelayer struct {
+	now  func() time.Time
+	send func(raftpb.Message)
+	wake func(after time.Duration) // schedules one call of sendOverdue
+	stop func()                    // cancels that call
+
+	mu            sync.Mutex
+	peers         []followerState
+	entriesSentAt time.Time // when entries were last sent
+	dense         bool      // those entries closely followed the previous ones
+	armed         bool      // overdue will be called
+}
+
+// followerState is the leader's knowledge of one follower.
+type followerState struct {
+	node         uint64
+	lastRequest  time.Time
+	delayed      raftpb.Message // a message that reports only a commit
+	delayedSince time.Time      // zero if no message is delayed
+}
+
+func newCommitDelayer(send func(raftpb.Message)) *commitDelayer {
+	c := &commitDelayer{now: time.Now, send: send}
+	timer := time.AfterFunc(time.Hour, c.sendOverdue)
+	timer.Stop()
+	c.wake, c.stop = func(after time.Duration) { timer.Reset(after) }, func() { timer.Stop() }
+	return c
+}
+
+// delay gets a message that is about to be sent. If the message may wait, delay keeps it and returns true.
+func (c *commitDelayer) delay(m *raftpb.Message) bool {
+	if m.Type != raftpb.Replicate {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, f := c.now(), c.followerState(m.To)
+	if len(m.Entries) > 0 {
+		c.dense = now.Sub(c.entriesSentAt) < commitDelayMax
+		c.entriesSentAt = now
+		if f != nil {
+			f.delayedSince = time.Time{}
+		}
+		return false
+	}
+	if f == nil || !c.dense || now.Sub(f.lastRequest) < activeFollowerWindow || now.Sub(c.entriesSentAt) > commitDelayMax {
+		return false
+	}
+	f.delayed, f.delayedSince = *m, now
+	if !c.armed {
+		c.armed = true
+		c.wake(commitDelayMax)
+	}
+	return true
+}
+
+// markActive records that a node has sent this one a request.
+func (c *commitDelayer) markActive(node uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.followerState(node); f != nil {
+		f.lastRequest = c.now()
+	}
+}
+
+// followerState returns the state of a follower, or nil if there are too many. The caller holds mu.
+func (c *commitDelayer) followerState(node uint64) *followerState {
+	for i := range c.peers {
+		if c.peers[i].node == node {
+			return &c.peers[i]
+		}
+	}
+	if len(c.peers) == peersMax {
+		return nil
+	}
+	c.peers = append(c.peers, followerState{node: node})
+	return &c.peers[len(c.peers)-1]
+}
+
+// sendOverdue sends the delayed messages that no entries have superseded in time.
+func (c *commitDelayer) sendOverdue() {
+	var due []raftpb.Message
+	c.mu.Lock()
+	now, next := c.now(), time.Duration(0)
+	for i := range c.peers {
+		f := &c.peers[i]
+		if f.delayedSince.IsZero() {
+			continue
+		}
+		if left := commitDelayMax - now.Sub(f.delayedSince); left > 0 {
+			next = max(next, left)
+			continue
+		}
+		due = append(due, f.delayed)
+		f.delayedSince = time.Time{}
+	}
+	if c.armed = next > 0; c.armed {
+		c.wake(next)
+	}
+	c.mu.Unlock()
+	for _, m := range due {
+		c.send(m)
+	}
+}

@@ -1,0 +1,59 @@
+//go:build unix
+
+package raftwire
+
+import (
+	"io"
+	"net"
+	"syscall"
+)
+
+// rawReadConn reads a connection with readNow. It blocks like other connections, and obeys the same deadlines. Only one goroutine reads.
+type rawReadConn struct {
+	*net.TCPConn
+	raw  syscall.RawConn
+	in   []byte
+	n    int
+	err  error
+	call func(fd uintptr) bool // allocated once
+}
+
+// withRawReads wraps a TCP connection in a rawReadConn, and returns other connections unchanged.
+func withRawReads(conn net.Conn) net.Conn {
+	c, ok := conn.(*net.TCPConn)
+	if !ok {
+		return conn
+	}
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return conn
+	}
+	q := &rawReadConn{TCPConn: c, raw: raw}
+	q.call = func(fd uintptr) bool {
+		for {
+			q.n, q.err = readNow(fd, q.in)
+			if q.err != syscall.EINTR {
+				return q.err != syscall.EAGAIN // if there is nothing to read, the poller waits and calls again
+			}
+		}
+	}
+	return q
+}
+
+func (q *rawReadConn) Read(b []byte) (int, error) {
+	if len(b) == 0 {
+		return 0, nil
+	}
+	q.in = b
+	err := q.raw.Read(q.call)
+	q.in = nil
+	switch {
+	case err != nil:
+		return 0, err
+	case q.err != nil:
+		return 0, &net.OpError{Op: "read", Net: "tcp", Source: q.LocalAddr(), Addr: q.RemoteAddr(), Err: q.err}
+	case q.n == 0:
+		return 0, io.EOF
+	}
+	return q.n, nil
+}

@@ -1,0 +1,86 @@
+package replica
+
+import (
+	"math"
+	"sync/atomic"
+	"time"
+)
+
+// After sending a snapshot to a member, the leader retains the log for at most this long and this many bytes. It never uses more than half of the disk's free space, since the member may not come back.
+const (
+	retentionAgeMax   = time.Hour
+	retentionBytesMax = 8 << 30
+)
+
+// logRetention tracks the first entries that members need after a snapshot.
+//
+// With gigabytes of data, sending and installing a snapshot takes a minute. Under many writes the log would be truncated several times in the meantime. The entries after the snapshot would be gone, and the member would need another snapshot, until the writes slow down. So the log is retained from the snapshot's index on, and truncated only up to the entries that the member reports to have.
+//
+//	snapshot of 700 ->  the log stays from 700     <- has 700 ... <- has 950     it stays from 950
+//
+// It is guarded by the compactor's mu.
+type logRetention struct {
+	active atomic.Bool // can be read without the lock
+	byNode map[uint64]retainedRange
+}
+
+type retainedRange struct {
+	lastIndex uint64 // the last entry that the member has, or will have after the snapshot
+	total     uint64 // the compactor's total when the snapshot was sent
+	since     time.Time
+}
+
+// firstNeededIndex returns the first index that the log has to retain. It forgets members that exceeded the limits or were removed. If another node is the leader, it forgets all members, since only the leader's log matters.
+func (c *compactor) firstNeededIndex() uint64 {
+	if !c.retention.active.Load() {
+		return math.MaxUint64
+	}
+	leader, members, limit := c.r.Leader(), c.r.Membership(), min(retentionBytesMax, c.freeDisk()/2)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.retention.firstNeeded(func(node uint64, x retainedRange) bool {
+		_, belongs := members.Role(node)
+		return belongs && (leader.Self || !leader.Known) && c.total-x.total <= limit && time.Since(x.since) <= retentionAgeMax
+	})
+}
+
+// firstNeeded forgets the members for which keep returns false, and returns the lowest index that the others need.
+func (n *logRetention) firstNeeded(keep func(uint64, retainedRange) bool) uint64 {
+	from := uint64(math.MaxUint64)
+	for node, x := range n.byNode {
+		if !keep(node, x) {
+			delete(n.byNode, node)
+			continue
+		}
+		from = min(from, x.lastIndex)
+	}
+	n.active.Store(len(n.byNode) > 0)
+	return from
+}
+
+// retainFor records that a member is about to receive a snapshot of at least all entries applied by now. An existing record is kept, since an earlier snapshot may have arrived after all.
+func (c *compactor) retainFor(node uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, ok := c.retention.byNode[node]; ok {
+		return
+	}
+	if c.retention.byNode == nil {
+		c.retention.byNode = map[uint64]retainedRange{}
+	}
+	c.retention.byNode[node] = retainedRange{c.r.applied.Load(), c.total, time.Now()}
+	c.retention.active.Store(true)
+}
+
+// recordProgress records the last entry that a member has.
+func (c *compactor) recordProgress(node, index uint64) {
+	if !c.retention.active.Load() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x, ok := c.retention.byNode[node]; ok && index > x.lastIndex {
+		x.lastIndex = index
+		c.retention.byNode[node] = x
+	}
+}

@@ -1,0 +1,142 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+// slowRecovery calls a function while it installs a snapshot.
+type slowRecovery struct {
+	*counting
+	meanwhile func()
+	recovered atomic.Int64
+}
+
+func (d *slowRecovery) Recover(r io.Reader, stop <-chan struct{}) error {
+	d.recovered.Add(1)
+	d.meanwhile()
+	return d.counting.Recover(r, stop)
+}
+
+// TestOneSnapshotIsEnough has a member take so long to install a snapshot that the log is truncated many times in the meantime. The entries that it needs next must still be there. Otherwise it would need one snapshot after another.
+func TestOneSnapshotIsEnough(t *testing.T) {
+	const enough = 3 // snapshots, after which the test ends
+	o := testOptions(t, newCounting())
+	o.CompactBytes, o.KeepBytes = 1<<20, 1<<20
+	r := mustOpen(t, o)
+	written := 0
+	write := func() { // writes until the log was truncated several times, or would have been
+		for range 100 { // Raft drops proposals while some dozens wait to be applied
+			proposeAll(t, r, []string{strings.Repeat("x", 64<<10)})
+			written++
+		}
+		until(t, func() error {
+			r.compactor.mu.Lock()
+			defer r.compactor.mu.Unlock()
+			if r.compactor.wakeSent {
+				return errors.New("the log is being cut")
+			}
+			return nil
+		})
+	}
+	write()
+	awaitFirst(t, r, 4)
+
+	begun, proceed := make(chan struct{}), make(chan struct{})
+	m := &slowRecovery{counting: newCounting(), meanwhile: func() { begun <- struct{}{}; <-proceed }}
+	r2 := openJoiner(t, r, testOptions(t, m))
+	if err := r.AddLearner(soon(t), r2.ID()); err != nil {
+		t.Fatal(err)
+	}
+	until(t, func() error {
+		select {
+		case <-begun:
+			if m.recovered.Load() < enough {
+				write()
+			}
+			proceed <- struct{}{}
+		default:
+		}
+		if got := len(m.log()); got < written {
+			return fmt.Errorf("it has applied %d entries of %d", got, written)
+		}
+		return nil
+	})
+	if got := m.recovered.Load(); got != 1 {
+		t.Errorf("it took %d snapshots", got)
+	}
+}
+
+// openWithSilentLearner returns a leader, and a learner that was given a snapshot and never answers again.
+func openWithSilentLearner(t *testing.T) (r *Replica, learner uint64) {
+	t.Helper()
+	o := testOptions(t, newCounting())
+	o.KeepBytes, learner = 1, 7
+	r = mustOpen(t, o)
+	r.SetAddress(learner, freeAddress(t))
+	if err := r.AddLearner(soon(t), learner); err != nil {
+		t.Fatal(err)
+	}
+	return r, learner
+}
+
+// TestRetentionEnds: the log is no longer kept for a member that was removed, when the node does not lead any more, or when the disk is filling up.
+func TestRetentionEnds(t *testing.T) {
+	r, learner := openWithSilentLearner(t)
+	c := r.compactor
+	for _, x := range []struct {
+		what     string
+		then     func() error
+		retained bool
+	}{
+		{"all is well", func() error { return nil }, true},
+		{"the disk is nearly full", func() error { c.freeDisk = func() uint64 { return 10 << 20 }; return nil }, false},
+		{"the disk has room", func() error { c.freeDisk = func() uint64 { return 20 << 20 }; return nil }, true},
+		{"another one leads", func() error { r.leader.Store(&Leader{ID: learner, Known: true}); return nil }, false},
+		{"it leads again", func() error { r.leader.Store(&Leader{ID: r.ID(), Known: true, Self: true}); return nil }, true},
+		{"it is removed", func() error { return r.Remove(soon(t), learner) }, false},
+	} {
+		c.retainFor(learner)
+		from := r.Applied()
+		proposeAll(t, r, []string{strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20)})
+		if err := x.then(); err != nil {
+			t.Fatal(err)
+		}
+		if _, cut := c.plan(false); cut.CompactionIndex <= from != x.retained {
+			t.Errorf("%s: the log is cut up to %d, and the member has %d", x.what, cut.CompactionIndex, from)
+		}
+	}
+}
+
+// TestSkippedTruncationIsRetried forces a truncation of entries that members need, when nothing was applied since the last snapshot. The log must then be truncated the next time.
+func TestSkippedTruncationIsRetried(t *testing.T) {
+	r, learner := openWithSilentLearner(t)
+	c := r.compactor
+	c.retainFor(learner)
+	proposeAll(t, r, []string{strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20)})
+	cut := func() {
+		c.wake <- struct{}{}
+		until(t, func() error {
+			if c.grown() {
+				return errors.New("the log was not cut")
+			}
+			return nil
+		})
+	}
+	cut()
+	if err := r.Snapshot(); err != nil {
+		t.Fatal(err)
+	}
+	until(t, func() error { // dragonboat may learn late that something was applied
+		proposeAll(t, r, []string{"y"})
+		cut()
+		if first := r.Info().LogFirst; first < 3 {
+			return fmt.Errorf("the log begins at %d", first)
+		}
+		return nil
+	})
+}

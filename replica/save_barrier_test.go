@@ -1,0 +1,62 @@
+package replica
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lni/vfs"
+)
+
+// gate is a disk whose syncs wait while it is shut.
+type gate struct {
+	shut    atomic.Bool
+	reached chan struct{}
+	opens   chan struct{}
+}
+
+func (g *gate) MaybeError(op vfs.Op) error {
+	if op == vfs.OpSync && g.shut.Swap(false) {
+		close(g.reached)
+		<-g.opens
+	}
+	return nil
+}
+
+// TestLearnerAwaitsTheOnlyVoter checks that an entry is committed only when the sole voter has it on disk. A learner that applied it earlier would show its clients a write that a power loss rolls back.
+func TestLearnerAwaitsTheOnlyVoter(t *testing.T) {
+	const instant = 100 * time.Millisecond // a learner needs a few milliseconds
+	disk := &gate{reached: make(chan struct{}), opens: make(chan struct{})}
+	m1, m2 := newCounting(), newCounting()
+	o1, o2 := testOptions(t, m1), testOptions(t, m2)
+	o1.Dir, o1.FS = "/raft", vfs.Wrap(vfs.NewMem(), disk)
+	voter := mustOpen(t, o1)
+	o2.Join = voter.Cluster()
+	learner, err := Open(o2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = learner.Close() })
+	introduce(voter, learner)
+	if err := errors.Join(voter.AddLearner(soon(t), learner.ID()), learner.AwaitLeader(soon(t))); err != nil {
+		t.Fatal(err)
+	}
+	proposeAll(t, learner, []string{"a"})
+	result := make(chan error, 1)
+	disk.shut.Store(true)
+	learner.propose([]byte("b"), testTimeout, func(err error) { result <- err })
+	await(t, disk.reached)
+	select {
+	case err := <-result:
+		t.Errorf("the learner's client is told %v, and the entry is on no voter's disk", err)
+		close(disk.opens)
+		return
+	case <-time.After(instant):
+	}
+	close(disk.opens)
+	if err := await(t, result); err != nil {
+		t.Error(err)
+	}
+	awaitLog(t, voter, m1, []string{"a", "b"})
+}

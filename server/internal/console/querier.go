@@ -1,0 +1,115 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/client"
+)
+
+// allowedCommands lists all commands that the console sends. None changes anything, and none walks over a whole database or collection without a limit.
+func allowedCommands() []string {
+	return []string{"CLIENT SETNAME", "CLIENT NO-TOUCH", "SELECT", "READONLY",
+		"RAFT MEMBERS", "RAFT INFO", "RAFT ALARM LIST", "RAFT FIGURES", "RAFT SHARD LIST", "INFO", "SLOWLOG GET",
+		"CONFIG GET SLOWLOG-LOG-SLOWER-THAN", "CONFIG GET QUOTA-BYTES", "CONFIG GET HISTORY-MAX-AGE",
+		"SCAN", "HISTORY", "REVISION KEY", "TYPE", "PTTL", "GETRANGE", "HSCAN", "SSCAN", "LRANGE", "ZRANGE", "XRANGE",
+		"HGET", "ZSCORE", "SISMEMBER", "STRLEN", "HLEN", "LLEN", "SCARD", "ZCARD", "XLEN", "DBSIZE", "MEMORY USAGE"}
+}
+
+// isAllowed reports whether a command is in allowedCommands. It may have an AT prefix.
+func isAllowed(args []string) bool {
+	if len(args) > 2 && strings.EqualFold(args[0], "AT") {
+		args = args[2:]
+	}
+	for _, words := range allowedCommands() {
+		allowed := strings.Fields(words)
+		if len(args) >= len(allowed) && strings.EqualFold(strings.Join(args[:len(allowed)], " "), words) {
+			return true
+		}
+	}
+	return false
+}
+
+// querier sends the commands for one API request over one connection.
+type querier struct {
+	conn *client.Conn
+	ctx  context.Context
+	err  error // the connection's error; no command is sent after it
+}
+
+// connect opens a connection to this node. If stale is set, reads need no quorum, and return what this node has.
+func (c *Console) connect(ctx context.Context, db int, stale bool) (*querier, error) {
+	conn, err := c.node.Dial()
+	if err != nil {
+		return nil, err
+	}
+	a := &querier{conn: conn, ctx: ctx}
+	setup := [][]string{{"CLIENT", "SETNAME", "console"}, {"CLIENT", "NO-TOUCH", "ON"}, {"SELECT", strconv.Itoa(db)}}
+	if stale {
+		setup = append(setup, []string{"READONLY"})
+	}
+	for _, args := range setup {
+		if _, err := a.do(args...); err != nil {
+			a.close()
+			return nil, err
+		}
+	}
+	return a, nil
+}
+
+// connectMember opens a connection to another member.
+func (c *Console) connectMember(ctx context.Context, address string) (*querier, error) {
+	conn, err := c.node.DialMember(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	a := &querier{conn: conn, ctx: ctx}
+	if _, err := a.do("CLIENT", "SETNAME", "console"); err != nil && !client.Refused(err) { // members of older versions refuse it
+		a.close()
+		return nil, err
+	}
+	return a, nil
+}
+
+func (a *querier) close() { a.conn.Close() }
+
+func (a *querier) do(args ...string) (client.Reply, error) {
+	if !isAllowed(args) {
+		return client.Reply{}, fmt.Errorf("the console may not send %s", args[0])
+	}
+	timeout := commandTimeout
+	if end, ok := a.ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(end))
+	}
+	if a.err == nil {
+		a.err = a.ctx.Err()
+	}
+	if a.err != nil {
+		return client.Reply{}, a.err
+	}
+	r, err := a.conn.Do(timeout, args...)
+	if err != nil && !client.Refused(err) {
+		a.err = err
+	}
+	return r, err
+}
+
+// doAt runs a command as of a revision; 0 is the current one.
+func (a *querier) doAt(revision uint64, args ...string) (client.Reply, error) {
+	if revision == 0 {
+		return a.do(args...)
+	}
+	return a.do(append([]string{"AT", strconv.FormatUint(revision, 10)}, args...)...)
+}
+
+// number is doAt for a command that returns an integer.
+func (a *querier) number(revision uint64, args ...string) (int64, error) {
+	r, err := a.doAt(revision, args...)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(r.Text, 10, 64)
+}

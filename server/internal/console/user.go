@@ -1,0 +1,104 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/client"
+)
+
+// userConsole is the console as one user sees it.
+//
+// Keys are read over a connection that has the user's permissions, so the server checks each command as it does for any client. Members are queried with the node's own permissions, once for all browsers, and the user gets the parts whose commands that user may run. Users are the same on all members.
+type userConsole struct {
+	*Console
+	user string
+}
+
+func (c userConsole) may(command string, keys ...string) bool {
+	return c.node.MayRun(c.user, command, keys...)
+}
+
+// missingPermissions returns a sentence that names the commands which the user may not run, or "" if there are none.
+func (c userConsole) missingPermissions(commands ...string) string {
+	missing := slices.DeleteFunc(commands, func(command string) bool { return c.may(command) })
+	if len(missing) == 0 {
+		return ""
+	}
+	return "The user " + printable(c.user) + " lacks `+" + strings.Join(missing, " +") + "`."
+}
+
+// database is a connection with a user's permissions, and the facts about history that the page needs.
+type database struct {
+	*querier
+	stale     bool   // there is no quorum: reads return what this node last knew
+	total     int64  // keys; -1 if the user may not count them
+	compacted uint64 // the oldest revision that can be read
+	retention string // how long history is retained; "" if there is no time limit
+}
+
+// open connects for a request about keys.
+func (c userConsole) open(ctx context.Context, db int) (d *database, err error) {
+	d = &database{stale: c.node.State(ctx) != ""}
+	if d.querier, err = c.connect(ctx, db, d.stale); err != nil {
+		return nil, err
+	}
+	if err = d.readState(); err == nil {
+		err = c.node.SwitchUser(d.conn, c.user)
+	}
+	if err == nil && db != 0 {
+		_, err = d.do("SELECT", strconv.Itoa(db)) // again, since the user may have no access to this database
+	}
+	if err != nil {
+		d.close()
+		return nil, err
+	}
+	if !c.may("dbsize") {
+		d.total = -1
+	}
+	return d, nil
+}
+
+// readState fills in total, compacted and retention. Its first read is linearizable. After that this node has everything that was acknowledged before, so the following reads need no quorum.
+func (d *database) readState() (err error) {
+	if d.total, err = d.number(0, "DBSIZE"); err != nil {
+		return err
+	}
+	if _, err = d.do("READONLY"); err != nil {
+		return err
+	}
+	r, _ := d.do("CONFIG", "GET", "history-max-age") // CONFIG may be renamed; a broken connection fails the next command
+	if age := time.Duration(client.Number(r.Pairs()["history-max-age"])) * time.Millisecond; age > 0 {
+		d.retention = formatRoughDuration(age)
+	}
+	info, err := d.do("INFO", "revisions")
+	d.compacted = uint64(client.Number(client.InfoFields(info.Text)["revision_compacted"]))
+	return err
+}
+
+// filterByPermissions returns the parts of a Group that the user may see. The original is shared, and is not modified.
+func (c userConsole) filterByPermissions(all *Group) *Group {
+	g := *all
+	if why := c.missingPermissions("info", "raft|info", "raft|members", "raft|alarm"); why != "" && g.Members != nil {
+		g = Group{Log: g.Log, Summary: Summary{State: "note", Title: "This node serves clients.", Text: "Members and alarms are not shown. " + why}}
+		if !all.hasQuorum { // /readyz reveals this to everybody anyway
+			g.Summary.State, g.Summary.Title = "bad", "Writes and reads fail on this node."
+		}
+	}
+	if c.missingPermissions("raft|shard") != "" {
+		g.Shards = nil
+	}
+	if g.NoLog = c.missingPermissions("monitor"); g.NoLog != "" { // the log may name any key and any client, as MONITOR does
+		g.Log = nil
+	}
+	if g.NoCharts = c.missingPermissions("raft|figures", "config|get"); g.NoCharts != "" {
+		g.Quota, g.Members = 0, slices.Clone(g.Members)
+		for i := range g.Members {
+			g.Members[i].LoadHistory = nil
+		}
+	}
+	return &g
+}

@@ -1,0 +1,289 @@
+package server
+
+import (
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/memory"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// How often maintenance runs, and how much it does at a time.
+const (
+	maintenanceInterval   = 100 * time.Millisecond
+	expiredPerEntry       = 500                   // keys or fields that one request expires; keeps apply under a few milliseconds
+	compactPerEntryMin    = 100                   // versions that one request of compactStep frees at least
+	compactBacklogDivisor = 1000                  // compactStep frees one more version per this many pending ones: a deleted key may leave a million elements
+	compactPerEntryMax    = 1000                  // versions that one request of compactStep frees at most: half a millisecond of apply
+	compactPause          = 20 * time.Millisecond // between two requests of compactStep, so that fewer than one write in a hundred waits for one
+	compactPauseIdle      = 2 * time.Millisecond  // between two requests of compactStep while no client of any node writes
+	ageSampleInterval     = time.Second           // between two samples of the revision, for history-max-age
+	logTimeLagMax         = 10 * time.Second      // log time advances at least this often
+	offloadBytesMax       = 64 << 20              // bytes of values that one maintenance step offloads
+	offloadStepsPerLock   = 1000                  // keys visited per acquisition of the store's lock: well under a millisecond
+	offloadLocksMax       = 20                    // acquisitions of that lock in one maintenance step
+	offloadRepeatBytesMin = 1 << 20               // bytes that a step must have freed for the next step to follow at once
+	housekeepingInterval  = time.Second
+)
+
+// maintenance runs the node's background tasks. The leader expires and evicts keys and compacts history for the whole group. Each node looks after its own memory, disk space and idle clients.
+type maintenance struct {
+	srv                  *Server
+	stopping             chan struct{}
+	wakeup               chan struct{}   // requests a step now, since the last one may have left more to do
+	housekeepingRequests chan struct{}   // requests a round of housekeeping now
+	defragRequests       chan chan error // from freeDiskNow; each is a buffered channel for the result
+	done                 sync.WaitGroup
+	takeoverTerm         atomic.Uint64    // the last term in which this node was the leader and completed Group.TakeOver
+	takeoverRunning      atomic.Bool      // Group.TakeOver is running on another goroutine
+	activeExpire         atomic.Bool      // DEBUG SET-ACTIVE-EXPIRE
+	pendingProposals     atomic.Int32     // proposed requests whose outcome is not known yet
+	lastChanges          atomic.Int64     // Writer.Changes when wakeAfterPause was last called
+	revisionSamples      []revisionSample // oldest first
+	idleDetector         memory.IdleDetector
+	releasing            atomic.Bool // memory or disk space is being returned to the system. Only one of them runs at a time, since both flush the store
+
+	lastReclaimed reclaimState // the state of the store when reclaim last began
+	nextReclaimAt atomic.Int64 // monotonic nanoseconds; reclaim may begin again from then on
+}
+
+type revisionSample struct {
+	at  int64 // monotonic nanoseconds
+	rev uint64
+}
+
+func startMaintenance(srv *Server) *maintenance {
+	c := &maintenance{srv: srv, stopping: make(chan struct{}), wakeup: make(chan struct{}, 1), housekeepingRequests: make(chan struct{})}
+	c.activeExpire.Store(true)
+	c.defragRequests = make(chan chan error)
+	c.done.Go(c.serveDefrags)
+	c.done.Add(3)
+	go c.run(maintenanceInterval, c.wakeup, c.step)
+	go c.run(housekeepingInterval, c.housekeepingRequests, c.housekeeping)
+	go c.run(housekeepingInterval, nil, srv.clients.CheckCaches)
+	return c
+}
+
+// stop prevents further tasks from starting, and wait returns when the running ones are done. The batcher must be closed between the two calls. Otherwise a task that waits for a batch, such as the takeover on a leader without a quorum, could delay wait by write-timeout.
+func (c *maintenance) stop() { close(c.stopping) }
+func (c *maintenance) wait() { c.done.Wait() }
+
+// run calls task at each tick, and whenever wakeup receives a signal. It returns after stop.
+func (c *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task func()) {
+	defer c.done.Done()
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			task()
+		case <-wakeup:
+			task()
+		case <-c.stopping:
+			return
+		}
+	}
+}
+
+// step frees memory. On the leader it then proposes the next piece of expiry, eviction or compaction, unless an earlier proposal is still pending.
+func (c *maintenance) step() {
+	c.srv.enforceMaxMemory()
+	c.srv.pinHistory()
+	l := c.srv.replica.Leader()
+	leads := l.Known && l.Self && c.ensureTakeover(l)
+	c.srv.importer.Tick(leads, c.done.Go, c.stopping)
+	if !leads {
+		c.srv.writer.CountGarbage() // the writer needs the result, on every node that takes writes
+		return
+	}
+	if c.pendingProposals.Load() > 0 {
+		return
+	}
+	keysFrozen := c.srv.clients.Paused() || c.srv.machine.IsReplica() // no key may change during CLIENT PAUSE; in a replica group, the source expires and evicts keys
+	if c.activeExpire.Load() && !keysFrozen && c.expire() {
+		return
+	}
+	if !keysFrozen && !c.anyLocked() && c.evict() {
+		return
+	}
+	if c.compactStep() {
+		return
+	}
+	if c.srv.clock.Estimate()-c.srv.machine.LogTime() > logTimeLagMax.Milliseconds() {
+		c.propose(0, []byte(sm.ClockCommand), strconv.AppendInt(nil, c.srv.clock.Estimate(), 10))
+	}
+}
+
+// ensureTakeover reports whether this leader has completed Group.TakeOver for its term. If not, it starts that on another goroutine. Only step calls it.
+func (c *maintenance) ensureTakeover(l replica.Leader) bool {
+	if c.takeoverTerm.Load() == l.Term {
+		return true
+	}
+	if c.takeoverRunning.CompareAndSwap(false, true) {
+		c.done.Go(func() {
+			defer c.takeoverRunning.Store(false)
+			if c.srv.group.TakeOver() {
+				c.takeoverTerm.Store(l.Term)
+				c.wake()
+			}
+		})
+	}
+	return false
+}
+
+// propose submits a maintenance request. Once its outcome is known, the next step follows at once, so that a backlog does not take a tick per step.
+func (c *maintenance) propose(db uint32, args ...[]byte) { c.proposeThen(c.wake, db, args...) }
+
+func (c *maintenance) proposeThen(then func(), db uint32, args ...[]byte) {
+	c.pendingProposals.Add(1)
+	c.srv.writer.Submit(db, args, func([]byte, bool) {
+		c.pendingProposals.Add(-1)
+		then()
+	})
+}
+
+// wake requests another step now.
+func (c *maintenance) wake() {
+	select {
+	case c.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// wakeAfterPause requests another step after a short time, which is shorter if nothing was written since the last call.
+func (c *maintenance) wakeAfterPause() {
+	changed := c.srv.writer.Changes()
+	pause := compactPause
+	if changed == c.lastChanges.Swap(changed) {
+		pause = compactPauseIdle
+	}
+	time.AfterFunc(pause, c.wake)
+}
+
+// expire proposes to expire the keys, fields and leases that are due by this node's estimate of log time. Apply checks them again, by log time itself. expire reports whether there were any.
+func (c *maintenance) expire() bool {
+	srv := c.srv
+	now := srv.clock.Estimate()
+	if !srv.machine.RLock() {
+		srv.machine.RUnlock()
+		return false
+	}
+	space := srv.machine.Space()
+	due := space.Due(now, expiredPerEntry)
+	fields := space.DueFields(now, expiredPerEntry)
+	leases := space.DueLeases(now, expiredPerEntry)
+	srv.machine.RUnlock()
+	for _, d := range due {
+		c.propose(d.DB, append([][]byte{[]byte(command.ExpireKeys)}, d.Keys...)...)
+	}
+	for _, d := range fields {
+		limit := strconv.AppendInt(nil, expiredPerEntry, 10)
+		c.propose(d.DB, append([][]byte{[]byte(command.ExpireFields), limit}, d.Keys...)...)
+	}
+	if len(leases) > 0 {
+		args := [][]byte{[]byte(command.RevokeDue)}
+		for _, id := range leases {
+			args = append(args, strconv.AppendUint(nil, id, 10))
+		}
+		c.propose(0, args...)
+	}
+	return len(due)+len(fields)+len(leases) > 0
+}
+
+// anyLocked reports whether a background request has locked a database. An eviction might break its lock, and would count its staged keys as data.
+func (c *maintenance) anyLocked() bool {
+	m := c.srv.machine
+	defer m.RUnlock()
+	return m.RLock() && m.Space().AnyLocked(c.srv.clock.Estimate())
+}
+
+// evict proposes to evict keys while the data exceed maxmemory. It reports whether it did.
+func (c *maintenance) evict() bool {
+	c.pendingProposals.Add(1)
+	proposed := c.srv.writer.Evict(func() {
+		c.pendingProposals.Add(-1)
+		c.wake()
+	})
+	if !proposed {
+		c.pendingProposals.Add(-1)
+	}
+	return proposed
+}
+
+// compactStep proposes to free a bounded number of the versions that compaction has passed. It reports whether there were any.
+func (c *maintenance) compactStep() bool {
+	garbage := c.srv.writer.CountGarbage()
+	if garbage == 0 {
+		return false
+	}
+	c.proposeThen(c.wakeAfterPause, 0, commit.CompactStep(min(compactPerEntryMin+garbage/compactBacklogDivisor, compactPerEntryMax))...)
+	return true
+}
+
+// baseMemory approximates the memory of a process without data. No key fits into a lower maxmemory.
+const baseMemory = 1 << 20
+
+// loadHeadroomDivisor keeps 1/loadHeadroomDivisor of maxmemory free of cold values that are loaded by reads. Otherwise such values would push each other out.
+const loadHeadroomDivisor = 8
+
+// enforceMaxMemory keeps memory below maxmemory under the policy noeviction. It offloads the values of keys and elements, which are also on disk. If what remains is still above maxmemory, writes that need more space are refused. History does not count for that: retention keeps it small, and no write should be refused because of old versions.
+func (srv *Server) enforceMaxMemory() {
+	limit := srv.conf.Bytes("maxmemory")
+	if limit == 0 || srv.writer.Evicts() {
+		srv.machine.SetResidentLimit(limit / loadHeadroomDivisor * (loadHeadroomDivisor - 1))
+		srv.writer.Guard.NoMemory.Store(false)
+		return
+	}
+	memory := srv.memoryUsed()
+	srv.machine.SetResidentLimit(max(1, limit/loadHeadroomDivisor*(loadHeadroomDivisor-1)-memory.Engine))
+	if memory.Total > limit {
+		target := min(memory.Total-limit, offloadBytesMax)
+		if freed := srv.offload(target); freed < target && freed >= offloadRepeatBytesMin && srv.maintenance != nil {
+			srv.maintenance.wake()
+		}
+		memory = srv.memoryUsed()
+	}
+	srv.writer.Guard.NoMemory.Store(memory.Records+memory.Elements-memory.Offloadable+memory.Tree+memory.Table+baseMemory > limit)
+}
+
+// memoryUsed returns the memory that the store takes.
+func (srv *Server) memoryUsed() mvcc.MemoryStats {
+	defer srv.machine.RUnlock()
+	if !srv.machine.RLock() {
+		return mvcc.MemoryStats{}
+	}
+	return srv.machine.Space().Store.MemoryUsed()
+}
+
+// offload drops values from memory that were not used recently, and returns how many bytes that freed.
+func (srv *Server) offload(bytes int64) (freed int64) {
+	for n := 0; n < offloadLocksMax && freed < bytes; n++ {
+		freed += srv.machine.Offload(bytes-freed, offloadStepsPerLock)
+	}
+	return freed
+}
+
+// housekeeping is run once a second, on every node.
+func (c *maintenance) housekeeping() {
+	srv := c.srv
+	srv.clients.Maintain()
+	srv.group.RaiseSemantics()
+	srv.group.SlewClock(housekeepingInterval)
+	srv.sampleLoad()
+	srv.checkDir()
+	srv.disk.Check()
+	c.checkQuota()
+	srv.disk.MaintainBallast()
+	srv.group.SyncDirectives()
+	if giveWay := srv.group.CheckSlowDisk(); giveWay != nil {
+		c.done.Go(giveWay)
+	}
+	c.releaseMemoryWhenIdle()
+	c.enforceRetention()
+}

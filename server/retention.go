@@ -1,0 +1,131 @@
+package server
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/redoubt-db/redoubt/commit"
+)
+
+// This file decides how much history the group retains. It runs in the leader's housekeeping.
+
+// History may take 1/historyMemoryDivisor of maxmemory.
+const (
+	historyMemoryDivisor = 4
+	bytesPerChange       = 64 // approximate memory of one change in history
+)
+
+// retainedChangesMax returns how many changes history may contain.
+func (srv *Server) retainedChangesMax() int64 {
+	retained := zeroAsUnlimited(srv.conf.Int("history-max-changes"))
+	if limit := srv.conf.Bytes("maxmemory"); limit > 0 {
+		retained = min(retained, limit/historyMemoryDivisor/bytesPerChange)
+	}
+	return retained
+}
+
+// zeroAsUnlimited returns limit, or the largest number for 0, which means no limit.
+func zeroAsUnlimited(limit int64) int64 {
+	if limit == 0 {
+		return math.MaxInt64
+	}
+	return limit
+}
+
+// enforceRetention proposes to compact history beyond history-max-age, history-max-changes and history-max-bytes. Active exports and consumers of the change feed may delay that, up to limits of their own. Only the leader does this.
+func (c *maintenance) enforceRetention() {
+	srv := c.srv
+	if srv.conf.String("compaction") == "off" {
+		return
+	}
+	if l := srv.replica.Leader(); !l.Known || !l.Self {
+		return
+	}
+	if !srv.machine.RLock() {
+		srv.machine.RUnlock()
+		return
+	}
+	store := srv.machine.Space().Store
+	current, compacted := store.Revision(), store.Compacted()
+	consumerFloor := store.RevisionBeforeBytes(zeroAsUnlimited(srv.conf.Bytes("history-max-bytes")))
+	target := max(store.RevisionBefore(int(srv.retainedChangesMax())), consumerFloor)
+	consumerFloor = max(consumerFloor, store.RevisionBefore(srv.consumerChangesMax()))
+	exportFloor := store.RevisionBefore(exportHistoryFactor * int(min(srv.retainedChangesMax(), math.MaxInt/exportHistoryFactor)))
+	servesEtcd := len(srv.machine.Space().EtcdURLs()) > 0
+	srv.machine.RUnlock()
+	aged := c.revisionAtMaxAge(current)
+	if servesEtcd && aged > 0 {
+		aged-- // etcd's clients watch from the revision that they read, and its events need the versions before it
+	}
+	target = max(target, aged)
+	if pinned := srv.exports.oldestPinned(); pinned != 0 {
+		target = max(min(target, pinned), exportFloor)
+	}
+	if pinned, ok := srv.groupCompactionLimit(compacted); ok {
+		target = max(min(target, pinned), consumerFloor)
+	}
+	if target > compacted && target <= current {
+		c.propose(0, []byte("COMPACT"), strconv.AppendUint(nil, target, 10))
+	}
+}
+
+// revisionAtMaxAge returns the revision that was current history-max-age ago, or 0 if that is not known or if there is no such limit. It knows only the revisions
+// that this process has sampled.
+func (c *maintenance) revisionAtMaxAge(current uint64) (rev uint64) {
+	now := c.srv.mono()
+	if n := len(c.revisionSamples); n == 0 || c.revisionSamples[n-1].rev != current && now-c.revisionSamples[n-1].at >= int64(ageSampleInterval) {
+		c.revisionSamples = append(c.revisionSamples, revisionSample{now, current})
+	}
+	age := c.srv.conf.Int("history-max-age")
+	if age == 0 {
+		c.revisionSamples = nil
+		return 0
+	}
+	limit := now - age*int64(time.Millisecond)
+	for len(c.revisionSamples) > 0 && c.revisionSamples[0].at <= limit {
+		rev = c.revisionSamples[0].rev
+		c.revisionSamples = c.revisionSamples[1:]
+	}
+	return rev
+}
+
+// groupCompactionLimit returns the newest revision to which history can be compacted without a loss for consumers of the change feed on any member. For other members it uses their latest hello. ok is false if no consumer sets a limit.
+func (srv *Server) groupCompactionLimit(compacted uint64) (rev uint64, ok bool) {
+	if rev, ok = srv.localCompactionLimit(compacted); !ok {
+		rev = math.MaxUint64
+	}
+	for _, m := range srv.machine.Members() {
+		if h, fresh := srv.group.RecentStatus(m.Node); fresh && h.FeedCompactionLimit > 0 {
+			rev = min(rev, max(h.FeedCompactionLimit-1, compacted)) // a copy that compaction has passed starts again
+		}
+	}
+	return rev, rev != math.MaxUint64
+}
+
+// pinHistory tells the writer which history eviction must not compact. Every member does this, since each evicts for its own writes.
+func (srv *Server) pinHistory() {
+	pinned := uint64(commit.NothingPinned)
+	if srv.writer.Evicts() {
+		_, compacted := srv.clients.Changes().Revisions()
+		if rev, ok := srv.groupCompactionLimit(compacted); ok {
+			pinned = rev
+		}
+		if rev := srv.exports.oldestPinned(); rev != 0 {
+			pinned = min(pinned, rev)
+		}
+	}
+	srv.writer.SetPinned(pinned)
+}
+
+// consumerChangesMax returns how many changes may be retained for consumers of the change feed. These may take a quarter of the available memory. Their size on disk is limited by history-max-bytes.
+func (srv *Server) consumerChangesMax() int {
+	limit := srv.memoryLimit
+	if maxMemory := srv.conf.Bytes("maxmemory"); maxMemory > 0 && (limit == 0 || maxMemory < limit) {
+		limit = maxMemory
+	}
+	if limit == 0 {
+		return math.MaxInt
+	}
+	return int(limit / historyMemoryDivisor / bytesPerChange)
+}

@@ -1,0 +1,29 @@
+package server
+
+import (
+	"time"
+)
+
+// startupReportInterval is the time between two log lines about the progress of startup. Most startups take less.
+const startupReportInterval = 5 * time.Second
+
+// reportStartup logs the progress of startup until done is closed. The search for a group logs its own progress.
+func (srv *Server) reportStartup(done <-chan struct{}) {
+	began := time.Now()
+	tick := time.NewTicker(startupReportInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-done:
+			return
+		}
+		switch {
+		case srv.openingStore.Load():
+			srv.log.Info("Loading the data", "for", time.Since(began).Round(time.Second))
+		case srv.group.Running():
+			applied, last := srv.replica.Applied(), srv.group.HighestKnownIndex()
+			srv.log.Info("Applying the log", "applied", applied, "of", last, "for", time.Since(began).Round(time.Second))
+		}
+	}
+}

@@ -1,0 +1,219 @@
+package sm
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// This file applies the requests into which a large request is split. Package large describes their order.
+
+// Large is the part of a LocalOp for a request that may be large.
+type Large struct {
+	Run *ScratchRun // for a result: the run that holds its reply
+
+	// Set by the Machine:
+	RolledBack bool   // the attempt was too large, the result was out of date, or the op was skipped. It has no effect and no reply
+	Skipped    bool   // an earlier request of its chain was rolled back
+	Request    []byte // a copy of the request that was skipped, or whose attempt was rolled back
+}
+
+// large applies a request of one of the kinds in large_codec.go.
+func (x *execution) large(tx *keyspace.Tx, op *LocalOp) error {
+	if !tx.Since(keyspace.SemanticsOfStagedKeys) || x.kind > requestAbortJob && !tx.Since(keyspace.SemanticsOfRelease4) {
+		return fmt.Errorf("%w: request of kind %d before its semantics version", errDamaged, x.kind)
+	}
+	switch x.kind {
+	case requestAttempt:
+		return x.boundedAttempt(tx, op)
+	case requestRemoval:
+		if x.d.byte() != requestCommand {
+			return errDamaged
+		}
+		tx.SpillPeriodically(x.announcer(op))
+		return x.dispatch(tx, op, requestCommand)
+	}
+	switch job := x.d.uint64(); x.kind {
+	case requestLockKeys:
+		keys := x.d.seen()
+		tx.RenewStaged(job)
+		tx.RenewLock(job)
+		x.m.notifyKeyLocks(job, keys, true)
+	case requestPart:
+		for n := x.d.count(1); n > 0 && !x.d.bad; n-- {
+			stagedKey, t := x.d.number(), mvcc.Type(x.d.byte())
+			if x.edits = x.d.edits(x.edits[:0]); x.d.bad || !t.HasElements() && (t != mvcc.String || !tx.Since(keyspace.SemanticsOfLongStrings)) {
+				return errDamaged
+			}
+			tx.AddToStaged(job, stagedKey, t, x.edits)
+			clear(x.edits)
+		}
+	case requestLockDatabase:
+		x.lockDatabase(tx, op, job)
+	case requestChunk:
+		if n, chunk := x.d.number(), x.d.bytes(); !x.d.bad {
+			tx.PutChunk(job, n, chunk)
+		}
+	case requestResult, requestLongResult:
+		x.result(tx, op, job)
+	case requestAbortJob:
+		tx.DropStaged(job)
+		tx.Unlock(job)
+		x.m.notifyKeyLocks(job, nil, false)
+	}
+	if x.d.bad {
+		return errDamaged
+	}
+	return nil
+}
+
+func (x *execution) lockDatabase(tx *keyspace.Tx, op *LocalOp, job uint64) {
+	db := x.d.uvarint()
+	if x.d.bad || db > databaseMax && db != mvcc.AllDatabases {
+		x.d.fail()
+		return
+	}
+	granted := int64(0)
+	if tx.LockDatabase(job, uint32(db)) {
+		granted = 1
+	}
+	if x.m.o.OnDatabaseLock != nil {
+		x.m.o.OnDatabaseLock(job, uint32(db))
+	}
+	if op != nil {
+		x.local.Out = resp.Int(granted).Append(x.local.Out, op.Proto)
+	}
+}
+
+// boundedAttempt runs a request, and rolls it back if it is too large.
+func (x *execution) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error) {
+	tx.BeginAttempt(int64(x.d.number()), int64(x.d.number()))
+	from, replies := x.d.offset, 0
+	if op != nil {
+		replies = len(x.local.Out)
+	}
+	x.deferCachedReads = true
+	switch x.kind = x.d.byte(); x.kind {
+	case requestCommand:
+		x.multiCommand = false
+		err = x.singleCommand(tx, op)
+	case requestMulti:
+		if t := tx.Slots(); t == nil || !x.refusesMulti(t, op) {
+			err = x.multi(tx, op)
+		}
+	default:
+		err = errDamaged
+	}
+	// Only a run on a scratch store can tell whether a limit is real, or just the default for apply.
+	x.rolledBack = tx.AttemptTooLarge() || x.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfRelease4)
+	if x.reportAttemptReads(tx, op); err != nil || !x.rolledBack {
+		return err
+	}
+	if x.rollBackRequest(tx, op, replies); op != nil {
+		op.Large = &Large{RolledBack: true, Request: bytes.Clone(x.d.b[from:x.d.offset])}
+	}
+	return nil
+}
+
+// exceedsAttemptReplies fails a bounded attempt whose reads return long strings, and reports whether it has. In apply, a reply that is too long could not roll back the writes of its MULTI block, since only one member builds replies. But all members know the lengths.
+func (x *execution) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spec) bool {
+	if !spec.ReturnsStrings() || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
+		return false
+	}
+	for _, at := range spec.Keys.Positions(nil, x.args) {
+		x.stringBytes += int64(tx.StringLen(x.args[at]))
+	}
+	exceeds := x.stringBytes > tx.AttemptReplyBytes()
+	if exceeds {
+		tx.FailAttempt()
+	}
+	return exceeds
+}
+
+// result applies the result of a request that ran on a scratch store.
+func (x *execution) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
+	guardsHold := true
+	for n := x.d.count(guardSizeMin); n > 0 && !x.d.bad; n-- {
+		g := x.d.guard()
+		guardsHold = guardsHold && tx.Holds(&g)
+	}
+	r := x.d.result(x.kind == requestLongResult)
+	if x.d.bad {
+		return
+	}
+	accepted := guardsHold && tx.ValidateResult(job, &r) && tx.ApplyResult(job, &r)
+	if accepted && op != nil {
+		for _, effect := range op.Large.Run.effects {
+			effect(op)
+		}
+		x.m.reportEarlyReads(op, &op.Large.Run.reads)
+	}
+	complete := !accepted || x.performChunks(tx, op, job, &r)
+	rolledBack := guardsHold && !accepted
+	if !accepted || r.Chunks == 0 { // otherwise performChunks has consumed them all
+		tx.DropStaged(job)
+	}
+	tx.Unlock(job)
+	x.m.notifyKeyLocks(job, nil, rolledBack)
+	switch {
+	case op == nil:
+	case rolledBack:
+		op.Large.RolledBack = true
+	case !guardsHold:
+		x.local.Out = resp.NullArray().Append(x.local.Out, op.Proto)
+	case !complete:
+		x.local.Out = command.ErrorReply(errInternal).Append(x.local.Out, op.Proto)
+	default:
+		f := op.Large.Run
+		x.local.Out, op.LongReply = append(x.local.Out, f.reply...), f.long
+		x.m.reportFinalReads(op, &f.reads, tx.Changes())
+		x.notifyBlocked(op, f.blocked)
+	}
+}
+
+// performChunks applies the changes in the chunks of an accepted result. Each chunk is freed together with the undo records of its changes before the next one, so nothing can be rolled back.
+//
+// It returns false if a chunk did not match the store. Admit has checked everything that the run depended on, so that would be a bug. All members then continue in the same way, since the entry would otherwise stop them again at each startup.
+func (x *execution) performChunks(tx *keyspace.Tx, op *LocalOp, job uint64, r *keyspace.Result) (complete bool) {
+	complete = true
+	for n := range r.Chunks {
+		d := decoder{b: tx.TakeChunk(job, len(r.StagedKeys)+n)}
+		if effects := d.effects(); d.bad || !tx.ApplyEffects(job, &effects, true) {
+			complete = false
+		}
+		tx.Spill(x.announcer(op))
+	}
+	if !complete && x.m.o.OnPanic != nil {
+		x.m.o.OnPanic("a large request", "a part of its result does not fit the keys", nil)
+	}
+	return complete
+}
+
+// announcer returns the function that passes on the changes that a request spills.
+func (x *execution) announcer(op *LocalOp) func([]mvcc.Change) {
+	return func(changes []mvcc.Change) {
+		if x.announce(changes, op); op != nil {
+			op.NotifiedChanges = 0
+		}
+	}
+}
+
+func (m *Machine) notifyKeyLocks(job uint64, keys []mvcc.SeenKey, locked bool) {
+	if m.o.OnKeyLocks != nil {
+		m.o.OnKeyLocks(job, keys, locked)
+	}
+}
+
+// withoutStagedKeys removes the changes of staged keys from those of a committed request.
+func (m *Machine) withoutStagedKeys(changes []mvcc.Change) []mvcc.Change {
+	shown := slices.DeleteFunc(changes, func(c mvcc.Change) bool { return c.Keyspace == mvcc.StagingSpace })
+	if m.o.OnStagedChanges != nil {
+		m.o.OnStagedChanges(len(changes) - len(shown))
+	}
+	return shown
+}

@@ -1,0 +1,83 @@
+package sm
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// A state may outlive its log: in a backup, or in the last surviving directory of a group. It then becomes the base of a new log, whose entries count from one again. The members of the old group and their receipts are removed. Keys, revisions, leases, directives and log time stay.
+
+// Info describes the pinned state.
+func (s *SnapshotSource) Info() (mvcc.SnapshotInfo, error) { return s.sn.Info() }
+
+// WriteAt is WriteTo as of an earlier revision: see mvcc.Snapshot.WriteAt.
+func (s *SnapshotSource) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) error {
+	if facts, err := s.Info(); err != nil || s.isShard && main < facts.Revision {
+		return cmp.Or(err, errors.New("a shard is backed up at its newest revision only, since it may have had other slots before"))
+	}
+	return s.sn.WriteAt(main, w, stop)
+}
+
+// ContentHash is PartHash of all keys. It takes as long as reading all of them.
+func (m *Machine) ContentHash(rev uint64, stop <-chan struct{}) (uint64, error) {
+	return m.PartHash(rev, mvcc.Part{}, stop)
+}
+
+// Restore creates a state from what SnapshotSource.WriteTo or WriteAt wrote, as the base of a new log. dir must be empty or absent. Trailing bytes in r are an error, since r may be another kind of file. Of o, Restore uses only the file system and mvcc.Options.OnError. For bump see mvcc.ResetForNewLog.
+func Restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan struct{}) error {
+	m := New(Options{Store: o})
+	m.dir = dir
+	if err := m.makeDir(dir); err != nil {
+		return fmt.Errorf("make the data directory: %w", err)
+	}
+	if number, err := m.readCurrent(); err != nil || number != 0 {
+		return errors.Join(fmt.Errorf("%s holds a state already", dir), err)
+	}
+	path, in := m.path(storeFirst), bufio.NewReaderSize(r, recoverBuffer)
+	if err := mvcc.Restore(m.storeOptions(path), in, stop); err != nil {
+		return err
+	}
+	if _, err := in.ReadByte(); err != io.EOF {
+		return errors.Join(fmt.Errorf("%w: there is more behind its end", mvcc.ErrSnapshot), err)
+	}
+	if err := mvcc.ResetForNewLog(m.storeOptions(path), bump, clearGroupState); err != nil {
+		return err
+	}
+	return m.setCurrent(storeFirst)
+}
+
+// Rebase makes the state in dir the base of a new log. No Machine may have it open. Of o, Rebase uses only the file system and mvcc.Options.OnError. For bump see mvcc.ResetForNewLog.
+func Rebase(dir string, o mvcc.Options, bump uint64) error {
+	m := New(Options{Store: o})
+	m.dir = dir
+	number, err := m.readCurrent()
+	if err != nil {
+		return err
+	}
+	if number == 0 {
+		return fmt.Errorf("%w: there is no %s in %s", ErrDamaged, currentName, dir)
+	}
+	return mvcc.ResetForNewLog(m.storeOptions(m.path(number)), bump, clearGroupState)
+}
+
+// storeOptions returns the options of a store that is built at a path.
+func (m *Machine) storeOptions(path string) mvcc.Options {
+	return mvcc.Options{Dir: path, FS: m.fs(), OnError: m.o.Store.OnError}
+}
+
+// clearGroupState removes everything about the old group from the Machine's meta rows.
+func clearGroupState(meta map[string][]byte) error {
+	s, err := decodeState(meta[stateName])
+	if err != nil {
+		return err
+	}
+	meta[stateName] = (&machineState{logTime: s.logTime}).append(nil)
+	delete(meta, membersName)
+	delete(meta, alarmsName)
+	return errors.Join(clearSource(meta), suspendSlots(meta))
+}

@@ -1,0 +1,102 @@
+package sm
+
+import (
+	"slices"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/slot"
+)
+
+// A node redirects a client to the right shard before it proposes or reads. But slots may move meanwhile, so each request is checked again where it runs, with the store's lock held. Only this second check prevents two shards from serving one slot.
+
+// slotRefusal returns the reply to a command that this shard may not apply, or resp.None.
+func (x *execution) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
+	if spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal { // expiry and eviction name keys of any slots
+		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool { return !t.ServesKey(x.args[i]) }) {
+			return command.ErrorReply(command.ErrMoving)
+		}
+		return resp.None
+	}
+	n, err := spec.SlotInShard(t, x.args, slot.None)
+	return x.m.slotReply(t, n, err)
+}
+
+// slotReply returns the error reply to a request whose slot is n, or resp.None if it may run.
+func (m *Machine) slotReply(t *slot.Table, n int, err error) resp.Value {
+	switch {
+	case err != nil:
+		return command.ErrorReply(err)
+	case n == slot.None || t.Serves(n):
+		return resp.None
+	case m.o.Redirect == nil:
+		return command.ErrorReply(command.ErrMoving)
+	}
+	return m.o.Redirect(t, n)
+}
+
+// refusesMulti checks a MULTI block before any of it runs. If this shard may not apply it, refusesMulti skips it and builds the reply. It leaves a damaged block to multi.
+func (x *execution) refusesMulti(t *slot.Table, op *LocalOp) bool {
+	d, n := x.d, slot.None
+	var slotErr error
+	for range d.count(guardSizeMin) {
+		of := slot.Of(d.guard().Key)
+		if n != slot.None && of != n {
+			slotErr = command.ErrCrossSlot
+		}
+		n = of
+	}
+	for range d.count(opSizeMin) {
+		kind := d.byte()
+		if kind == opSlot {
+			continue
+		}
+		if _, x.args = d.command(x.args[:0]); d.bad || kind != opCommand {
+			return false
+		}
+		if spec, err := x.lookup(x.args); slotErr == nil && err == nil && spec.Arity.Allows(len(x.args)) {
+			n, slotErr = spec.SlotInShard(t, x.args, n)
+		}
+	}
+	refusal := x.m.slotReply(t, n, slotErr)
+	if d.bad || refusal.IsNone() {
+		return false
+	}
+	if x.d = d; op != nil {
+		x.local.Out = refusal.Append(x.local.Out, op.Proto)
+	}
+	return true
+}
+
+// readInShard runs a read handler if this shard serves its keys. A long read releases the lock, so it is checked again at its end.
+func (m *Machine) readInShard(t *slot.Table, c *command.ReadCall, spec *command.Spec) (resp.Value, error) {
+	n, err := spec.SlotInShard(t, c.From(0), slot.None)
+	if refusal := m.slotReply(t, n, err); !refusal.IsNone() {
+		return refusal, nil
+	}
+	if c.View.Revision() < completeSince(t, n) {
+		if c.View.IsHistorical() {
+			return resp.None, mvcc.ErrCompacted
+		}
+		return resp.None, command.ErrMoving
+	}
+	v, err := spec.Read(c)
+	if now := c.View.Slots(); now != t && now != nil && !spec.Keys.None() {
+		if refusal := m.slotReply(now, n, nil); !refusal.IsNone() {
+			return refusal, nil
+		}
+		if completeSince(now, n) != completeSince(t, n) {
+			return resp.None, command.ErrMoving
+		}
+	}
+	return v, err
+}
+
+// completeSince returns the revision since which this shard has had all keys of a slot. For appendReadyReply.None it returns that revision for all of its slots.
+func completeSince(t *slot.Table, n int) uint64 {
+	if n == slot.None {
+		return t.ChangedRevision
+	}
+	return t.Spans.At(n).Since
+}

@@ -1,0 +1,34 @@
+package watch
+
+import "github.com/redoubt-db/redoubt/internal/glob"
+
+// Matching a key may take the product of its length and the pattern's. So a read of the change feed has a budget of steps for its patterns, and each key adds what an ordinary pattern needs for it. The read fails when the budget is exhausted, since a change must never be skipped.
+const (
+	budgetSteps        = 50_000_000
+	budgetStepsPerKey  = 256
+	budgetStepsPerByte = 16
+	budgetFreeNames    = 100 // each further name takes a step for each change
+)
+
+// readBudget is what one read of the change feed has used, for all its names.
+type readBudget struct {
+	steps int64 // beyond those that the keys have added
+	bytes int   // size of the entries that were found
+}
+
+// matches reports whether a key matches a pattern. The result is meaningless if the budget is exhausted afterwards.
+func (e *readBudget) matches(pattern, key []byte) bool {
+	if e.exhausted() {
+		return false
+	}
+	matches, left := glob.MatchWithin(pattern, key, budgetSteps-e.steps+budgetStepsPerKey+budgetStepsPerByte*int64(len(key)))
+	e.steps = max(budgetSteps-left, 0)
+	return matches
+}
+
+// chargeNames charges for comparing a number of names with a number of changes.
+func (e *readBudget) chargeNames(names, changes int) {
+	e.steps += int64(max(names-budgetFreeNames, 0)) * int64(changes)
+}
+
+func (e *readBudget) exhausted() bool { return e.steps > budgetSteps }

@@ -1,0 +1,169 @@
+package watch
+
+import (
+	"math"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// bookmark is the position of a client in the feed. The client's next call continues there, although the client can only pass the id of the last change that it received.
+type bookmark struct {
+	lastActive int64 // monotonic time of the client's last request or reply
+	names      []bookmarkOfName
+}
+
+type bookmarkOfName struct {
+	name             string
+	lastID, readUpTo mvcc.Revision // as in nameRead
+}
+
+// sameNamesMax is how many positions of one name register considers. A client that repeats a name more often reads some changes again needlessly.
+const sameNamesMax = 16
+
+// register records a client as a consumer, with its position. If the client passes the same id as before, it continues after the changes that were already read for it. The first client starts the reader.
+func (l *Feed) register(q *Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.consumers[q.client.ID()]
+	if p == nil {
+		p = &bookmark{}
+		l.consumers[q.client.ID()] = p
+		l.consumerCount.Store(int32(len(l.consumers)))
+	}
+	if !l.started {
+		l.started = true
+		l.done.Go(l.run)
+	}
+	before := map[string][]bookmarkOfName{}
+	for _, at := range p.names {
+		if list := before[at.name]; len(list) < sameNamesMax {
+			before[at.name] = append(list, at)
+		}
+	}
+	for i := range q.names {
+		v := &q.names[i]
+		if v.Prev {
+			l.wantOldValues.Store(true)
+		}
+		for _, at := range before[string(v.text)] {
+			if at.lastID == v.lastID && at.readUpTo.Compare(v.readUpTo) > 0 {
+				v.readUpTo = at.readUpTo
+			}
+		}
+	}
+	l.savePositionLocked(q)
+	l.wake()
+}
+
+// Resumes reports whether the ids continue at the recorded position of the client, and if so, sets the position of the request. The client can then wait at once. The node need not request the read index first, because the reader will send the client all new changes.
+func (l *Feed) Resumes(q *Request, ids [][]byte) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.consumers[q.client.ID()]
+	if p == nil || len(p.names) != len(q.names) {
+		return false
+	}
+	for i, at := range p.names {
+		id, _ := command.ParseChangeID(ids[i], math.MaxUint64) // "$" never equals a recorded id
+		if at.name != string(q.names[i].text) || at.lastID != id {
+			return false
+		}
+		q.names[i].lastID, q.names[i].readUpTo = at.lastID, at.readUpTo
+	}
+	return true
+}
+
+// savePosition is savePositionLocked for callers that do not hold mu. The client must not be in l.waiting.
+func (l *Feed) savePosition(q *Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.savePositionLocked(q)
+}
+
+// savePositionLocked records the position of a consumer. The caller holds mu.
+func (l *Feed) savePositionLocked(q *Request) {
+	p := l.consumers[q.client.ID()]
+	if p == nil {
+		return
+	}
+	p.lastActive = l.Mono()
+	if len(p.names) != len(q.names) {
+		p.names = make([]bookmarkOfName, len(q.names))
+	}
+	for i := range q.names {
+		v, at := &q.names[i], &p.names[i]
+		if at.name != string(v.text) {
+			at.name = string(v.text)
+		}
+		at.lastID, at.readUpTo = v.lastID, v.readUpTo
+	}
+}
+
+// PruneConsumers removes consumers that are no longer connected, and those that do not wait and have been idle for longer than consumerIdleMax. clients returns the ids of the connected clients. Waiting does not count as idle: savePositionLocked updates the time of waiting consumers with each block.
+func (l *Feed) PruneConsumers(clients func() map[uint64]bool) {
+	if l.consumerCount.Load() == 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	here, waits, olds := clients(), map[uint64]bool{}, false
+	for _, list := range l.waiting {
+		for _, q := range list {
+			waits[q.client.ID()] = true
+		}
+	}
+	for id, p := range l.consumers {
+		if !here[id] || !waits[id] && l.Mono()-p.lastActive > int64(consumerIdleMax) {
+			delete(l.consumers, id)
+			continue
+		}
+		for _, v := range p.names {
+			n, _ := Parse([]byte(v.name))
+			olds = olds || n.Prev
+		}
+	}
+	l.wantOldValues.Store(olds)
+	if l.consumerCount.Store(int32(len(l.consumers))); len(l.consumers) == 0 {
+		l.wake()
+	}
+}
+
+// RetainedRevision returns the main revision up to which compaction may go: clients of this node have yet to read the changes after it. ok is false if no client holds
+// compaction back. Clients whose position is older than the compacted revision do not count.
+func (l *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
+	if l.consumerCount.Load() == 0 {
+		return 0, false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	rev = math.MaxUint64
+	for _, p := range l.consumers {
+		for _, v := range p.names {
+			if main := knownMain(v.readUpTo); main >= compacted {
+				rev = min(rev, main)
+			}
+		}
+	}
+	return rev, rev != math.MaxUint64
+}
+
+// knownMain returns the last main revision of which a client at the position known has read all changes.
+func knownMain(known mvcc.Revision) uint64 {
+	if known.Sub == math.MaxUint32 || known.Main == 0 {
+		return known.Main
+	}
+	return known.Main - 1
+}
+
+// AnnouncedRetention returns the result of RetainedRevision as it is sent to other members: 0 if no client holds compaction back, otherwise the revision plus one.
+func (l *Feed) AnnouncedRetention() uint64 {
+	if l.consumerCount.Load() == 0 {
+		return 0
+	}
+	_, compacted := l.Revisions()
+	if rev, ok := l.RetainedRevision(compacted); ok {
+		return rev + 1
+	}
+	return 0
+}

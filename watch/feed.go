@@ -1,0 +1,268 @@
+package watch
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
+
+// All consumers of the change feed on a node share one reader. While there is any consumer, the reader reads each batch once and keeps the newest changes in a ring. A client whose position is older than the ring reads the store itself, on its own goroutine. A goroutine and an iterator for each client would be simpler. But with a hundred clients, each batch would be read a hundred times, which slows down the writers.
+//
+//	client   XREAD BLOCK 0 STREAMS __changes__ 1042: First finds nothing, Wait
+//	apply    SET, NotifyApplied
+//	reader   reads 1043, and finds the waiting requests
+//	client   gets the reply 1043-0
+//
+// The position of a waiting client, and whether the client was answered, change only under the feed's lock. So when the client's timeout expires, CancelWait sees whether a reply is on its way, and the client misses no change.
+const (
+	ringBytes       = 16 << 20
+	replyBytesMax   = 1 << 20     // bytes after which a reply to XREAD ends, at the end of the current revision
+	consumerIdleMax = time.Minute // a client that neither waits nor sends a request for this long is no longer a consumer
+	// pauseMin is the shortest pause of the reader after a read. Each client that was answered adds the same time again. So a hundred clients that consume every change are answered together, fifty times a second. While other clients write a lot, the pause is longer: see pace.go.
+	pauseMin = 200 * time.Microsecond
+)
+
+// errClosed is the error for clients whose read of the feed is interrupted by Close.
+var errClosed = errors.New("watch: the node is ending")
+
+// Options are the functions of the node that a Feed needs. They must be safe to call from any goroutine.
+type Options struct {
+	// WithSpace runs a function that reads the state, concurrently with apply. It returns an error if there is no state, for example while a snapshot is loaded.
+	WithSpace func(func(*keyspace.Space) error) error
+	ReplyMax  func() int64 // largest size of a reply in bytes; 0 means no limit
+	Mono      func() int64 // monotonic nanoseconds
+	Changes   func() int64 // number of changes applied since the node started
+	Run       func(func()) // runs a function soon, on another goroutine
+	// SendReplies sends replies to waiting clients. It is called with the log's lock held, and must not block.
+	SendReplies func([]Response)
+}
+
+// Response is the reply to a Request.
+type Response struct {
+	To    *Request
+	Reply []byte
+}
+
+// Feed serves the change feed to the clients of this node. Any goroutine may use it.
+type Feed struct {
+	Options
+	consumerCount atomic.Int32  // number of entries in consumers; if it is 0, NotifyApplied costs apply only this load
+	wakeup        chan struct{} // wakes the reader: the feed has new changes, or the consumers changed
+	stop          chan struct{}
+	done          sync.WaitGroup
+	ring          Ring
+	wantOldValues atomic.Bool // a consumer wants previous values
+	pace          pace
+
+	mu        sync.Mutex // of this package's locks, only the ring's may be taken while mu is held
+	started   bool
+	consumers map[uint64]*bookmark  // by client id
+	waiting   map[string][]*Request // by Request.key, because equal requests get the same reply
+}
+
+// NewFeed returns a feed. Its reader starts with the first consumer, and Close stops it.
+func NewFeed(o Options) *Feed {
+	return &Feed{
+		Options: o, ring: Ring{Capacity: ringBytes}, wakeup: make(chan struct{}, 1), stop: make(chan struct{}), pace: pace{halfReturned: make(chan struct{}, 1)},
+		consumers: map[uint64]*bookmark{}, waiting: map[string][]*Request{},
+	}
+}
+
+// Close stops the reader, and returns when it has exited.
+func (l *Feed) Close() {
+	l.mu.Lock()
+	l.started = true // so that register does not start a reader any more
+	l.mu.Unlock()
+	close(l.stop)
+	l.done.Wait()
+}
+
+func (l *Feed) isClosed() bool {
+	select {
+	case <-l.stop:
+		return true
+	default:
+		return false
+	}
+}
+
+// NotifyApplied tells the reader that the feed may have new changes. Apply calls it after each batch.
+func (l *Feed) NotifyApplied() {
+	if l.consumerCount.Load() > 0 {
+		l.wake()
+	}
+}
+
+func (l *Feed) wake() {
+	select {
+	case l.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// run is the reader's goroutine.
+func (l *Feed) run() {
+	var r keyspace.ChangeReader
+	active := false
+	for {
+		select {
+		case <-l.wakeup:
+		case <-l.stop:
+			return
+		}
+		if l.consumerCount.Load() == 0 {
+			l.ring.Reset(0)
+			active = false
+			continue
+		}
+		if !active {
+			l.resetRing()
+			active = true
+		}
+		for more := true; more; {
+			var answered int
+			began := l.Mono()
+			if answered, more = l.advance(&r); more && !l.throttle(began, answered) {
+				return
+			}
+		}
+	}
+}
+
+// resetRing empties the ring and restarts it after the newest revision. The ring may then lack changes that clients wait for, so all waiting clients read the feed themselves.
+func (l *Feed) resetRing() {
+	now, _ := l.Revisions()
+	l.ring.Reset(now)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, list := range l.waiting {
+		for _, q := range list {
+			l.scheduleLook(q)
+		}
+	}
+	clear(l.waiting)
+}
+
+// advance reads the next changes and answers the clients that wait for them. It returns the number of clients answered, and whether there may be more changes.
+func (l *Feed) advance(r *keyspace.ChangeReader) (answered int, more bool) {
+	r.WithOld = l.wantOldValues.Load()
+	end := l.ring.End()
+	b, err := l.read(r, EndOf(end))
+	switch {
+	case errors.Is(err, mvcc.ErrCompacted), errors.Is(err, mvcc.ErrFuture), errors.Is(err, command.ReplyTooLong):
+		l.resetRing() // a snapshot was loaded, or a revision is too large for a reply: waiting clients must find out by reading themselves
+		return 0, false
+	case err != nil || b.To == end: // no new changes, no state at the moment, or a disk error, which is reported elsewhere
+		return 0, false
+	}
+	l.ring.Add(b)
+	return l.serve(b), true
+}
+
+// serve answers the clients that wait for changes in a block, and returns the number of clients answered. Clients with equal requests share one reply, which is built without holding the lock.
+func (l *Feed) serve(b *Block) (answered int) {
+	l.mu.Lock()
+	samples := make([]*Request, 0, len(l.waiting))
+	for _, list := range l.waiting {
+		samples = append(samples, list[0].copyAt(b.After))
+	}
+	l.mu.Unlock()
+	found := make(map[string]*Request, len(samples))
+	replies := make(map[string][]byte, len(samples))
+	for _, q := range samples {
+		found[q.key], replies[q.key] = q, l.collect(q, b)
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var answers []Response
+	for key, list := range l.waiting {
+		stay := list[:0]
+		for _, q := range list {
+			reply := replies[key]
+			switch {
+			case q.lacksOldValues(b):
+				l.scheduleLook(q)
+				continue
+			case q.isAt(b.After) && found[key] != nil:
+				q.copyPosition(found[key])
+			default: // the client began to wait after the block was read, or knows a part of the block
+				reply = l.collect(q, b)
+			}
+			if !q.refused {
+				l.savePositionLocked(q)
+			}
+			if reply == nil {
+				stay = append(stay, q)
+				continue
+			}
+			q.answered = true
+			answers = append(answers, Response{q, reply})
+		}
+		clear(list[len(stay):])
+		if l.waiting[key] = stay; len(stay) == 0 {
+			delete(l.waiting, key)
+		}
+	}
+	l.pace.answered(len(answers))
+	l.SendReplies(answers)
+	return len(answers)
+}
+
+// Wait lets a client wait for changes after it found none. If the ring has received newer changes meanwhile, the client reads the feed again instead.
+func (l *Feed) Wait(q *Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.pace.clientReturned()
+	if q.key == "" {
+		q.key = string(q.keyBytes)
+	}
+	end := EndOf(l.ring.End())
+	for i := range q.names {
+		if q.names[i].readUpTo.Compare(end) < 0 {
+			l.scheduleLook(q)
+			return
+		}
+	}
+	q.looking = false
+	l.savePositionLocked(q)
+	l.waiting[q.key] = append(l.waiting[q.key], q)
+	l.wake() // the reader may be idle, and then has to call resetRing
+}
+
+// LookDone records that Client.Look has finished for a request.
+func (l *Feed) LookDone(q *Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q.looking = false
+}
+
+// CancelWait ends the wait of a client. It returns false and does nothing if Client.Look is running or scheduled, or if a reply is on its way.
+func (l *Feed) CancelWait(q *Request) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if q.answered || q.looking {
+		return false
+	}
+	list := slices.DeleteFunc(l.waiting[q.key], func(o *Request) bool { return o == q })
+	if l.waiting[q.key] = list; len(list) == 0 {
+		delete(l.waiting, q.key)
+	}
+	return true
+}
+
+// Waiting returns the requests of all waiting clients.
+func (l *Feed) Waiting() (all []*Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, list := range l.waiting {
+		all = append(all, list...)
+	}
+	return all
+}
